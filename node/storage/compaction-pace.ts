@@ -35,7 +35,7 @@ export interface PacedLog {
 
 export class CompactionPace {
   readonly #log: PacedLog
-  /** Bytes written up to this count have been taken into account. */
+  /** The value of `log.written` when appended bytes were last added to `#owed`. */
   #seen: number
   /** Bytes to copy before the next pause. */
   #owed = 0
@@ -61,8 +61,8 @@ export class CompactionPace {
   }
 
   /**
-   * Called when a newer plan waits. From the first call on no further bytes become due. Returns whether all that were
-   * due are copied.
+   * Called when a newer compaction plan is waiting. From the first call on, appends no longer add to the bytes that
+   * must be copied. Returns whether all those bytes are copied, so that this compaction may end.
    */
   mayEnd(): boolean {
     this.#count(0)

@@ -27,11 +27,11 @@ import { ReclaimEstimate } from './reclaim-estimate.ts'
 /** A segment is rewritten when less than this share of its bytes is needed. */
 const SPARSE_SHARE = 0.4
 /**
- * Segments that are searched for retained entries in one pass over all retained entries. The indexes found are in
- * memory during the rewrite.
+ * The most segments that are chosen for rewriting at once. One pass over all retained entries finds the entries of
+ * these segments, and their indexes stay in memory during the rewrite.
  */
 const VICTIMS_MAX = 64
-/** Rows of that pass that are scanned in one step. */
+/** How many retained entries the search for a segment's entries scans in one step, before other work may run. */
 const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
@@ -48,9 +48,15 @@ export interface CompactionPlan {
    * ended.
    */
   readonly live: LiveEntries
-  /** Entries that are needed by installs, on this node or on a peer. Called when this plan starts to run. */
+  /**
+   * Returns further entries to keep, because this node or a peer is installing a checkpoint that refers to them. Called
+   * when this plan starts to run.
+   */
   readonly pinned?: () => readonly LiveEntries[]
-  /** Returns undefined if nothing may be cut out of the entries. `live`: all that are needed, pinned ones included. */
+  /**
+   * Creates the object that removes unneeded messages from retained entries, or returns undefined if entries must stay
+   * whole. `live` lists all needed entries, including those from `pinned`.
+   */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
   /** Returns true when a newer plan waits: no more segments are rewritten for this one. */
   readonly isSuperseded?: () => boolean
@@ -96,7 +102,10 @@ export class Compaction {
   #rewritten = 0
   #bytesFreed = 0
   #bytesCopied = 0
-  /** The cutter and the reclaim estimate of the group. Undefined if nothing may be cut. */
+  /**
+   * Removes unneeded messages from the retained entries of the compacted Raft group, and estimates how much space that
+   * frees. Undefined if entries must stay whole.
+   */
   #cutting: { readonly log: GroupLog; readonly cutter: EntryCutter; readonly estimate: ReclaimEstimate } | undefined
 
   constructor(log: CompactedLog) {
@@ -142,7 +151,10 @@ export class Compaction {
     )
   }
 
-  /** Reads entries of further segments. Returns whether one of these segments is worth rewriting. */
+  /**
+   * Samples further segments to estimate the space that removing unneeded messages would free. Returns whether one of
+   * these segments turns out to be worth rewriting.
+   */
   async #findsMore(end: number): Promise<boolean> {
     const read = await this.#cutting?.estimate.readMore()
     if (read === undefined || read.length === 0) return false
@@ -192,7 +204,8 @@ export class Compaction {
       if (log === 0 && isSparse) shares.set(sequence, needed / bytes)
     }
     const shareOf = (sequence: number): number => shares.get(sequence) as number
-    // A segment that guards others would stay even if it were rewritten.
+    // A segment whose records invalidate records of older segments cannot be removed before those segments, so
+    // rewriting it alone would free nothing.
     const going = catalog.removable(new Set(shares.keys())).filter((sequence) => shareOf(sequence) > 0)
     return going.sort((a, b) => shareOf(a) - shareOf(b))
   }
@@ -235,14 +248,14 @@ export class Compaction {
   }
 }
 
-/** A retained entry that was in this segment when the search ran. */
+/** A retained entry to be copied, with the segment (`sequence`) that held it when the compaction searched for it. */
 interface Row {
   readonly log: GroupLog
   readonly sequence: number
   readonly index: LogIndex
 }
 
-/** The rows of one segment after the other, with `undefined` after each segment. */
+/** Yields the retained entries of the segments to be rewritten, segment by segment. `undefined` ends each segment. */
 function* retainedIn(victims: readonly number[], found: readonly Found[]): Generator<Row | undefined, undefined> {
   for (const sequence of victims) {
     for (const { log, segments } of found) {
@@ -255,14 +268,14 @@ function* retainedIn(victims: readonly number[], found: readonly Found[]): Gener
 /** The entries that are written in one step. */
 interface Piece {
   readonly places: ReadonlyMap<GroupLog, PlacementBuilder>
-  /** Segments of which no entry follows after this piece. */
+  /** The number of segments whose last needed entry is copied in this step, so that they can be removed after it. */
   readonly segments: number
   readonly isLast: boolean
 }
 
 /**
- * Uses the current locations: an entry that was repaired or fetched again since the search is in another segment, and
- * is skipped.
+ * Collects the next entries to copy, until they have `bytesMin` bytes or none is left. An entry that was repaired or
+ * fetched again since the search is in another segment by now, and is skipped.
  */
 function nextPiece(rows: Iterator<Row | undefined>, bytesMin: number): Piece {
   const places = new Map<GroupLog, PlacementBuilder>()

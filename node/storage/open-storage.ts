@@ -37,7 +37,7 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'genera
   readonly files: Files
   /** The node's data directory; created if it is missing. */
   readonly dataDir: string
-  /** Opens the store in that directory; throws IdentityError or StorageFailedError. */
+  /** Opens the key-value store in `directory`. Throws IdentityError or StorageFailedError. */
   readonly openStore: (directory: string) => Promise<Store>
   /** The group whose state the checkpoints hold. */
   readonly group: GroupId
@@ -46,7 +46,7 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'genera
   readonly clock: WalOptions['clock']
   /** The operator accepts that damaged data is lost, though no other voter holds it. */
   readonly acceptLoss?: boolean
-  /** A restore opens the directory to fill it. */
+  /** Set when a restore from a backup opens the directory to fill it, so an unfinished restore is no error. */
   readonly isRestore?: boolean
   readonly segmentBytes?: number
   readonly onSync?: (durationMs: number, bytes: number) => void
@@ -63,20 +63,20 @@ export interface NodeStorage {
   /** The boot id of the previous start, as recorded in the directory; 0 on the first start. */
   readonly previousBootId: number
   /**
-   * Called when the cluster has recorded this higher boot id for the node. Resolves with a new boot id above it, once
-   * that is durable. Rejects with StorageFailedError.
+   * Called when the cluster has recorded a boot id for this node that is higher than the current one. Resolves with a
+   * new boot id above `bootId`, once that is durable. Rejects with StorageFailedError.
    */
   raiseBootId(bootId: number): Promise<number>
   /** Damage that this start found in the log. */
   readonly report: RecoveryReport
-  /** The current doubt, until it is cleared. */
+  /** The durable mark that this node may have lost synced data (is "in doubt"). Undefined if there is none. */
   readonly doubt: DoubtMark | undefined
   /**
-   * Called when other nodes have proved that this node has lost synced data. Resolves with the number of the doubt when
-   * its mark is durable. Rejects with StorageFailedError.
+   * Durably marks this node as in doubt, when other nodes have proved that it has lost synced data. Resolves with the
+   * number that identifies the mark. Rejects with StorageFailedError.
    */
   raiseDoubt(reason: string): Promise<number>
-  /** Ends the doubt of this number. Has no effect when another doubt, or none, is current. */
+  /** Deletes the mark that this node may have lost synced data, but only if the current mark has this number. */
   clearDoubt(number: number): Promise<void>
   /** Bytes that may still be written to the disk. */
   freeBytes(): Promise<number>
@@ -93,7 +93,10 @@ export function storagePlaces(dataDir: string): Readonly<Record<'store' | 'log' 
 /** A data directory has a folder of this name until its restore is complete. */
 export const RESTORING = 'restoring'
 
-/** For tools that work on the directory of a stopped node. Throws IdentityError unless it is one. */
+/**
+ * Throws IdentityError unless `dataDir` is a node's data directory with no unfinished restore. Used by the tools that
+ * work on a stopped node.
+ */
 export async function checkDataDirectory(files: Files, dataDir: string): Promise<void> {
   const names = await files.list(dataDir)
   checkRestored(dataDir, names)
@@ -102,14 +105,20 @@ export async function checkDataDirectory(files: Files, dataDir: string): Promise
   }
 }
 
-/** A node that started on a partly restored directory would bootstrap an empty cluster. */
+/**
+ * Throws if a restore of the directory is unfinished, because a node that started on it would bootstrap an empty
+ * cluster.
+ */
 function checkRestored(dataDir: string, names: readonly string[]): void {
   if (!names.includes(RESTORING)) return
   const advice = "wait for it, or run 'meshmq restore' again if it was interrupted"
   throw new IdentityError('RestoreUnfinished', `the restore of ${dataDir} is not complete: ${advice}`)
 }
 
-/** Throws DamagedLogError, IdentityError or StorageFailedError. Each says what is wrong with which file. */
+/**
+ * Opens a node's data directory and recovers its store, checkpoint and log. Throws DamagedLogError, IdentityError or
+ * StorageFailedError, each of which says what is wrong with which file.
+ */
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
   const { dataDir, files, isRestore } = options
   // A directory that cannot be listed is missing, or fails below with a better error.
@@ -136,12 +145,15 @@ async function openOrQuarantine(options: StorageOptions, streams: StreamFiles): 
   }
 }
 
-/** Whether the error means that the store is damaged as a whole. The store is closed again then. */
+/** Whether the error means that the key-value store is damaged as a whole. After such an error it is not left open. */
 export function isStoreDamaged(error: unknown): boolean {
   return error instanceof IdentityError && error.code === 'StoreDamaged'
 }
 
-/** `loss`: the reason to give for the doubt if the store is gone. */
+/**
+ * Opens the store, then the checkpoint and the log. If the store turns out to be lost, the node is marked as in doubt,
+ * with `loss` as the reason.
+ */
 async function openParts(options: StorageOptions, streams: StreamFiles, loss: string): Promise<NodeStorage> {
   const store = await openStore(options)
   try {
@@ -152,7 +164,10 @@ async function openParts(options: StorageOptions, streams: StreamFiles, loss: st
   }
 }
 
-/** Opens the store together with its table of contents (node/storage/store/verified-store.ts). All other code uses it like this. */
+/**
+ * Opens the node's key-value store, wrapped in `VerifiedStore`, which detects lost keys with a table of contents. All
+ * other code opens the store through this function.
+ */
 export async function openStore(options: Pick<StorageOptions, 'openStore' | 'dataDir'>): Promise<Store> {
   const store = await options.openStore(storagePlaces(options.dataDir).store)
   try {
@@ -164,8 +179,8 @@ export async function openStore(options: Pick<StorageOptions, 'openStore' | 'dat
 }
 
 /**
- * Opens the log that belongs to this identity and checkpoint. Calls `onDoubt` before it changes anything; if that
- * throws, nothing is changed.
+ * Opens the log that belongs to this identity and checkpoint. If recovery finds damage or a torn write, it calls
+ * `onDoubt` before it changes anything; if that throws, nothing is changed.
  */
 export async function openLog(
   options: Pick<StorageOptions, 'files' | 'dataDir' | 'group' | 'clock' | 'segmentBytes' | 'onSync' | 'onFailure'>,
@@ -199,7 +214,9 @@ class Opening {
   #doubts!: Doubts
   #checkpoints!: Checkpoints
   #previousBootId = 0
-  /** The highest number that a start or a doubt has used. */
+  /**
+   * The highest number used so far as a boot id or for a mark of possible data loss (a doubt). Both share one counter.
+   */
   #highest = 0
   #lastWrite: Promise<void> = Promise.resolve()
 
@@ -280,13 +297,16 @@ class Opening {
       await identity.begin()
       return identity
     }
-    // A doubt mark may have been lost with the record, so a doubt is raised.
+    // The lost record may have included a mark that this node has lost data, so the node is marked as in doubt.
     const what = origin === 'missing' ? this.#loss : 'a record of the store was damaged'
     await identity.begin((put) => this.#doubts.raise(this.#mark(bootId, what), [put]))
     return identity
   }
 
-  /** Called before anything on disk is changed. If this function throws, the disk stays as it is. */
+  /**
+   * Handles damage that recovery found in the log: refuses the start of a sole voter, or marks the node as in doubt if
+   * data may be lost. Called before the log is changed, so if this function throws, the log stays as it is.
+   */
   async #onDamage(report: RecoveryReport): Promise<void> {
     const [damage] = report.damages
     if (damage !== undefined) this.#refuseIfAlone(report.membership, damage)
@@ -315,8 +335,8 @@ class Opening {
   }
 
   /**
-   * An identity that was rebuilt may recover its cluster id here, because the log may not hold its first entry any
-   * more.
+   * Stores the checkpoint's cluster id in the identity, and throws if the identity has another one. A rebuilt identity
+   * needs this, because the log may no longer hold its first entry, which has the cluster id.
    */
   async #checkCluster(): Promise<void> {
     const { current } = this.#checkpoints
@@ -336,8 +356,8 @@ class Opening {
   }
 
   /**
-   * Raises a doubt while the node runs. Its number is above those of all earlier doubts, and below those of all later
-   * starts.
+   * Durably marks the running node as having possibly lost synced data (a doubt). Resolves with the mark's number,
+   * which is above those of all earlier marks and below all later boot ids.
    */
   async #raiseLater(reason: string): Promise<number> {
     const number = Math.max(Math.floor(this.#options.wallNow()), this.#highest + 1)
@@ -352,7 +372,10 @@ class Opening {
     return number
   }
 
-  /** Resolves when the number is durable. Writes are serialized, since all of them replace the same file. */
+  /**
+   * Writes `number` to the boot counter file, so that later starts use higher boot ids. Writes are serialized, since
+   * all of them replace the same file.
+   */
   #use(number: number): Promise<void> {
     const { files, dataDir } = this.#options
     this.#highest = number

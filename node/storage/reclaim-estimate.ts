@@ -14,7 +14,7 @@ import type { SegmentInfo } from './log/segment-catalog.ts'
 /** Entries that are sampled per segment, and segments that are sampled between two evaluations. */
 const SAMPLES = 4
 const SEGMENTS_AT_ONCE = 64
-/** Rows that are scanned in one step. */
+/** How many retained entries are scanned in one step, before other work may run. */
 const ROWS_PER_STEP = 1024
 
 /** The part of the shared log that lets other work run during an estimate. */
@@ -26,7 +26,7 @@ interface SegmentEstimate {
   bytes: number
   /** Needed messages in these entries. Infinite if an entry is needed as a whole. */
   messages: number
-  /** Entries from all over the segment. */
+  /** The indexes of a few retained entries, spread over the segment, which are read to measure the message size. */
   readonly samples: LogIndex[]
 }
 
@@ -75,7 +75,10 @@ export class ReclaimEstimate {
     return Math.max(0, found.bytes - found.messages * messageBytes)
   }
 
-  /** Reads entries of some more segments. Returns these segments, none when all are known. */
+  /**
+   * Measures the mean size of a needed message in further segments, by reading sample entries. Returns the sequence
+   * numbers of these segments, or an empty list if none is left.
+   */
   async readMore(): Promise<number[]> {
     const read: number[] = []
     while (read.length < SEGMENTS_AT_ONCE) {
@@ -94,7 +97,10 @@ export class ReclaimEstimate {
     return !this.#scheduler.isEnding
   }
 
-  /** The mean size of a needed message, its share of what else stays in the entries included. */
+  /**
+   * Reads the sample entries, and returns their size after unneeded messages are removed, divided by the number of
+   * needed messages. So headers count towards the mean. Undefined if there is no such message.
+   */
   async #messageBytes(samples: readonly LogIndex[]): Promise<number | undefined> {
     let bytes = 0
     let messages = 0

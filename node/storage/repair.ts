@@ -33,7 +33,10 @@ import type { Store } from './store/store.ts'
 
 export interface RepairOptions
   extends Pick<StorageOptions, 'files' | 'dataDir' | 'openStore' | 'group' | 'clock' | 'wallNow' | 'segmentBytes'> {
-  /** Without this, a repair changes only what every start changes. */
+  /**
+   * Whether the operator accepts the loss of damaged data. If false, a repair reports its findings, and changes only
+   * what every start changes.
+   */
   readonly acceptLoss: boolean
   /** Reads the state in the checkpoint as a start does. Resolves with the reason if that fails. */
   readonly whyUnreadable?: (checkpoints: Checkpoints) => Promise<string | undefined>
@@ -87,7 +90,10 @@ const meanings = {
     'once, and all that only this node and the lost ones had acknowledged is lost for good.',
 }
 
-/** Throws IdentityError (DirectoryInUse: the node runs), DamagedLogError or StorageFailedError. */
+/**
+ * Diagnoses a stopped node's data directory and, with `acceptLoss`, makes it usable without the damaged data. Throws
+ * IdentityError (DirectoryInUse if the node is running), DamagedLogError or StorageFailedError.
+ */
 export async function repair(options: RepairOptions): Promise<RepairReport> {
   await checkDataDirectory(options.files, options.dataDir)
   const { nodeId, findings, meaning, accept } = await diagnose(options)
@@ -115,7 +121,10 @@ async function diagnoseParts(options: RepairOptions): Promise<Diagnosis> {
   }
 }
 
-/** The checkpoint is lost with the store. Unless other voters are known, that loss is accepted in the same step. */
+/**
+ * Quarantines the store, and the checkpoint with it. Unless the cluster is known to have other voters, this also
+ * accepts the resulting loss of data, so that the operator need not repair twice.
+ */
 async function acceptWithoutStore(options: RepairOptions): Promise<void> {
   await quarantineParts(options, ['store'])
   const { meaning, accept } = await diagnoseParts(options)
@@ -172,7 +181,9 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
   return { nodeId, findings, meaning, accept: () => accept(options, nodeId, log) }
 }
 
-/** Every identity that is found here has an incarnation; without one the directory is not examined any further. */
+/**
+ * Always throws. A repair opens only directories that already have an identity, so it never needs a new incarnation.
+ */
 function generateIncarnation(): never {
   throw new InvariantError('a repair generates no incarnation')
 }
@@ -234,7 +245,8 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
   // may need it for a majority: a new member would not be one of those voters.
   const isUseless = isEmpty && soleVoter !== false
   if (!isUseless && soleVoter === true) {
-    // The cut of the log has made the node forget these segments, and no other node has them.
+    // Truncating the log has left stream segments that nothing refers to. No other node has them, so they are
+    // quarantined before a start would delete them.
     const unused = (await options.unusedSegments?.(storage)) ?? []
     if (unused.length > 0) await quarantineFiles(options.files, options.dataDir, options.wallNow(), 'streams', unused)
   }

@@ -13,13 +13,13 @@ import { readAround } from './log/unreadable.ts'
 
 const OPEN_FILES_MAX = 16
 
-/** All calls reject with StorageFailedError. */
+/** Reads and writes the segment files of streams by name. Every failure is a StorageFailedError. */
 export class StreamFiles {
   readonly #files: Files
   readonly #directory: string
   readonly #reads = new Semaphore(1)
   readonly #writes = new Semaphore(1)
-  /** The least recently read comes first. */
+  /** The files that are open for reading, by name, the least recently read first. */
   readonly #open = new Map<string, File>()
   /** Files whose directory entries this process has synced. A process that died may have left others (trap 25). */
   readonly #synced = new Set<string>()
@@ -43,14 +43,14 @@ export class StreamFiles {
     return this.#run(this.#reads, '', async () => (await unlessMissing(this.#files.list(this.#directory))) ?? [])
   }
 
-  /** 0 if there is no such file. */
+  /** Resolves with the size of the file in bytes, or with 0 if there is no such file. */
   size(name: string): Promise<number> {
     return this.#run(this.#reads, name, async () => (await (await this.#opened(name))?.size()) ?? 0)
   }
 
   /**
-   * Returns `length` bytes. Those that the file lacks, or that cannot be read, pass no checksum. No number of unreadable
-   * sectors is fatal, since their pages can be fetched and written again.
+   * Reads `length` bytes of the file. Missing or unreadable bytes are replaced by filler, so their pages fail their
+   * checksums. Unreadable sectors are never fatal, since their pages can be fetched from a peer and written again.
    */
   read(name: string, position: number, length: number): Promise<Uint8Array> {
     return this.#run(this.#reads, name, async () => {
@@ -75,7 +75,7 @@ export class StreamFiles {
     })
   }
 
-  /** A crash may bring the file back. */
+  /** Deletes the file if it exists. The directory is not synced, so a crash may bring the file back. */
   remove(name: string): Promise<void> {
     return this.#run(this.#writes, name, async () => {
       this.#synced.delete(name)
@@ -84,7 +84,7 @@ export class StreamFiles {
     })
   }
 
-  /** Resolves when nothing is being written any more. */
+  /** Rejects further calls, waits for the reads and writes in progress, and closes all files. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#writes.idle()

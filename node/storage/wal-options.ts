@@ -52,7 +52,10 @@ export interface WalOptions {
   readonly onFailure?: (error: StorageFailedError) => void
 }
 
-/** An error of `onDoubt` is thrown as it is, and `refusal` holds it then. */
+/**
+ * Recovers the log with these options. An error thrown by `onDoubt` is also stored in `refusal`, so that the caller can
+ * tell it from a disk failure.
+ */
 export function recoverWith(options: WalOptions, refusal: { error?: unknown }): Promise<Recovery> {
   const { files, directory, identity, checkpoint, mustExist = false, manifest, onDoubt = refuseDamage } = options
   return recoverLog({

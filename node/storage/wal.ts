@@ -46,7 +46,10 @@ export interface WalStats {
   readonly segments: number
 }
 
-/** Far above the largest entry. Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
+/**
+ * The size limit of an entry in the log, far above any real entry. A limit is needed because offsets in a segment have
+ * 32 bits, and a start reads a whole segment into memory.
+ */
 const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 
 /** `repeat` does at most this many steps in one event-loop turn, even if the clock says that they took no time. */
@@ -77,7 +80,7 @@ export class Wal implements SharedLog {
   #running: Promise<void> | undefined
   /** The appends of the batch that is being written. */
   #inProgress: readonly PendingAppend[] = []
-  /** See `pendingWrite`. */
+  /** Identifies the write that has begun and is not durable yet, so that a stalled write can be detected. */
   #pendingWrite: number | undefined
   #markerWanted = false
   /** The segment that holds the last synced batch. */
@@ -149,11 +152,11 @@ export class Wal implements SharedLog {
       // connect to the log are void.
       await Promise.allSettled([...heads, ...noted].map((record) => this.#submitPlain(record)))
     }
-    // So every log that was ever opened has a segment with a header. From now on the absence of such a segment is
-    // damage.
+    // Write a first batch, so that every log that was ever opened has a segment with a header. From now on the absence
+    // of such a segment is damage.
     if (end.segmentBytes === 0 || this.#writer.awaitsFirstBatch) await this.#writeMarker()
     await Promise.allSettled([...this.#members.values()].map(({ log }) => log.persistCommit()))
-    // The last batch may not have a successor, so it needs a marker.
+    // Nothing may follow the last batch to prove that it was synced, so schedule a marker (an empty batch).
     if (end.segmentBytes > 0) this.#marker.written()
   }
 
@@ -163,7 +166,9 @@ export class Wal implements SharedLog {
     return (known ?? this.#addMember(new GroupHistory(group, { index: 0, term: 0 }, undefined), undefined)).log
   }
 
-  /** The same as `stats.bytes`. Read on each publish. */
+  /**
+   * The bytes written to the log since it was opened. Unlike `stats` this allocates nothing, as each publish reads it.
+   */
   get writtenBytes(): number {
     return this.#stats.bytes
   }
@@ -245,7 +250,10 @@ export class Wal implements SharedLog {
     return compaction
   }
 
-  /** Writes what is pending, marks it as synced and closes the files. Later appends and reads reject. */
+  /**
+   * Writes the pending appends and a marker that proves they were synced, then closes the files. Later appends and
+   * reads reject.
+   */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed

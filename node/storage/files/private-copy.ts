@@ -15,13 +15,18 @@ import { nodeFiles } from './node-files.ts'
 
 export interface PrivateCopy {
   readonly dataDir: string
-  /** Only these operations may be used on the copy. */
+  /**
+   * The file operations to use on the copy. They copy a linked file before its first write, so the original is safe.
+   */
   readonly files: Files
-  /** Deletes the copy. No node can start on the original before this. */
+  /** Deletes the copy and releases the lock of the original directory, on which no node can start until then. */
   close(): Promise<void>
 }
 
-/** Throws IdentityError (DirectoryInUse: the node runs), or the errors of the file system. */
+/**
+ * Locks the data directory `original` and makes a copy of it in a temporary folder. Throws IdentityError
+ * (DirectoryInUse) if its node is running, or the errors of the file system.
+ */
 export async function makePrivateCopy(
   original: string,
   openStore: (directory: string) => Promise<Store>,

@@ -12,7 +12,7 @@ export function retryingFiles(files: Files, retry: ShortageRetry): Files {
         try {
           return await files.open(path, options)
         } catch (error) {
-          // Memory may have run out after the file was created.
+          // An earlier attempt may have created the file before it ran out of memory, so open the existing file.
           if (!isRetry || (error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
           return files.open(path)
         }

@@ -14,7 +14,10 @@ const SHORT_MS = 10_000
 const codes = ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']
 /** Calls that change a file or make a change durable. If memory runs out in one of them, the effect is unknown. */
 const writes = ['write', 'writev', 'pwrite', 'fsync', 'fdatasync']
-/** LevelDB passes on only the message. These messages can only come from opening a file. */
+/**
+ * Matches the messages for a shortage of file descriptors, because LevelDB's errors lack the system's error code. These
+ * messages can only come from opening a file, so nothing was written.
+ */
 const words = /: (Too many open files|Too many open files in system|File table overflow)$/
 const CAUSES_MAX = 5
 
@@ -39,7 +42,7 @@ export interface ShortageRetryOptions {
 export class ShortageRetry {
   readonly #options: ShortageRetryOptions
   #limitMs = SHORT_MS
-  /** When `#limitMs` was set. */
+  /** The time at which `#limitMs` was set. Retries that began earlier count their time limit from here. */
   #limitedMs: number
 
   constructor(options: ShortageRetryOptions) {

@@ -61,7 +61,10 @@ export class GroupHistory {
   #memberships: Entry[] = []
   #newestMembership: Entry | undefined
   #settled: LogIndex = 0
-  /** What was missing or bad since the last record that shows where the log ends. */
+  /**
+   * The kind of gap (removed or damaged records) that recovery has passed since the last record that showed where the
+   * log ends. Undefined if there was no gap.
+   */
   #hole: Hole | undefined
   /** Whether the end of the log is known: no damage or missing segment may hide later entries. */
   #isEndKnown = true
@@ -108,7 +111,10 @@ export class GroupHistory {
     }
   }
 
-  /** The lowest segment in which records became void since the last call; undefined when none did. */
+  /**
+   * Returns the lowest segment with entries that later records have replaced or discarded since the last call, or
+   * undefined if there is none.
+   */
   takeVoidsFrom(): number | undefined {
     const from = this.#voidsFrom
     this.#voidsFrom = undefined
@@ -116,8 +122,9 @@ export class GroupHistory {
   }
 
   /**
-   * Called after the last record: chooses the chain that is the log. Returns whether all synced data of the group is
-   * present, as far as the records show.
+   * Called after recovery has read the last record. Of the unbroken sequences of entries (chains), it keeps the one
+   * that continues the checkpoint as the log. Returns whether all synced data of the group is present, as far as the
+   * records show.
    */
   finish(): boolean {
     const { index: checkpoint, term } = this.#checkpoint
@@ -131,7 +138,8 @@ export class GroupHistory {
     this.#settled = Math.min(this.#settled, this.index.lastIndex)
     if (this.#chainWith(checkpoint, term) !== undefined) this.#settle(checkpoint)
     for (const chain of lower) this.#retainUpTo(chain, Math.min(this.#settled, chain.index.lastIndex))
-    // After damage the commit index may refer to entries that replaced these.
+    // After damage, the stored commit index may refer to lost entries that had replaced the recovered ones. So it is
+    // limited to the entries that are known to be committed.
     const commit = Math.min(this.#hardState.commit, isComplete ? this.index.lastIndex : this.#settled)
     this.#hardState = { ...this.#hardState, commit }
     this.#memberships = this.#memberships.filter(({ index }) => this.index.has(index))
@@ -149,8 +157,8 @@ export class GroupHistory {
   }
 
   /**
-   * The first entry that is there but does not connect to the log; or the log's own first entry, if that does not
-   * connect to the checkpoint.
+   * The index of the first recovered entry after a gap: a gap after the end of the log, or between the checkpoint and
+   * the log's first entry. Undefined if there is no such gap.
    */
   get firstUnmet(): LogIndex | undefined {
     return this.#firstUnmet
@@ -166,7 +174,10 @@ export class GroupHistory {
     return this.#memberships.at(-1) ?? this.#newestMembership
   }
 
-  /** The record that recovery writes for later starts when it has found something missing. */
+  /**
+   * Returns a record with the group's hard state and the end of its log. Recovery writes it after it has found data
+   * missing, so that later starts come to the same result.
+   */
   stateRecord(): PlainRecord {
     const { term, commit, vote } = this.#hardState
     const end = { lastIndex: this.index.lastIndex, lastTerm: this.terms.lastTerm }
@@ -244,8 +255,8 @@ export class GroupHistory {
     }
     chain.index.push(segment, offset, body.length)
     chain.terms.push(index, term)
-    // A hard state never covers entries that a later record replaces (group-log.ts). So the last one may already cover
-    // this entry.
+    // A stored commit index never covers entries that a later record replaces (group-log.ts). So if the last stored
+    // commit index reaches this entry, the entry is committed.
     this.#settle(this.#hardState.commit)
     if (type === EntryType.membership) {
       // A copy, because the body is a view of the whole segment.
@@ -267,14 +278,17 @@ export class GroupHistory {
     )
   }
 
-  /** Whether the last chain should know the entry at this index. Entries before that chain may be missing. */
+  /**
+   * Whether `index` is at or after the entry that precedes the newest chain. If so, a record that refers to this entry
+   * must match the chain, whereas older entries may simply be missing.
+   */
   #reachesBackTo(index: LogIndex): boolean {
     return index >= (this.#chains.at(-1) as Chain).index.firstIndex - 1
   }
 
   /**
-   * Handles a record that shows that the log ended with this entry. Two logs with an entry of the same index and term
-   * agree up to it (paper §5.3).
+   * Handles a record which shows that the log ended at `lastIndex` of `chain` when the record was written: all later
+   * entries are dropped. Two logs with an entry of the same index and term agree up to it (paper §5.3).
    */
   #meet(chain: Chain, lastIndex: LogIndex): void {
     if (chain !== this.#chains.at(-1) || lastIndex < chain.index.lastIndex) {
@@ -286,7 +300,8 @@ export class GroupHistory {
   }
 
   /**
-   * Handles a record that shows that the log ended with an entry that is not here. A new chain begins after that entry.
+   * Handles a record that follows an entry which recovery has not found: starts a new chain of consecutive entries
+   * after that missing entry.
    */
   #beginChain(lastIndex: LogIndex, lastTerm: Term): Chain {
     this.#voidFrom(this.#hole === 'damaged' ? Math.min(this.#settled, lastIndex) + 1 : lastIndex + 1)
@@ -318,7 +333,7 @@ export class GroupHistory {
     this.#voidsFrom = Math.min(this.#voidsFrom ?? sequence, sequence)
   }
 
-  /** Keeps the entries readable, though they are not part of the log any more. */
+  /** Adds the chain's entries up to `last` to the retained entries, so that they stay readable outside the log. */
   #retainUpTo({ index: table }: Chain, last: LogIndex): void {
     this.retained.takeOver(table, table.firstIndex, Math.min(last, table.lastIndex))
   }

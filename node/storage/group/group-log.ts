@@ -34,19 +34,19 @@ import { CHUNK_ROWS } from './retained-chunk.ts'
 /** The entries of a read are decoded in one event-loop turn. */
 const READ_ENTRIES_MAX = 4_096
 
-/** Entries on disk that may stay at the front of the tail before the array is trimmed. */
+/** `#tail` is trimmed once this many of its entries have reached the disk, or when all of them have. */
 const TAIL_SLACK = 1024
 
-/** References that are looked up in one turn of the event loop: about a millisecond. */
+/** How many entry indexes `missing` looks up in one turn of the event loop, which takes about a millisecond. */
 const ROWS_PER_TURN = 8 * 1024
-/** Entries that are cut in one step. Each takes some microseconds. */
+/** How many entries have their unneeded messages removed in one step. Each entry takes some microseconds. */
 const CUTS_PER_STEP = 64
 
 /** The part of the shared log that a group uses. */
 export interface SharedLog {
   readonly reader: LogReader
   readonly entryBytesMax: number
-  /** The segment that takes the next batch, unless a later one does. */
+  /** The segment in use. The next batch is written to this segment or to a later one. */
   readonly segment: number
   submit(append: PendingAppend): void
   /** Why the log cannot be used any more. */
@@ -75,7 +75,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   #tailDone = 0
   /** Entries at or below this index are committed and covered by a checkpoint, so other nodes have them too. */
   #checkpoint: LogIndex
-  /** Number of appends in progress that make records on disk void. */
+  /** The number of appends in progress that truncate or reset the log, and so invalidate records on disk. */
   #voiding = 0
   /** The greatest commit index that is in the log, or is being written to it. */
   #settled: LogIndex
@@ -95,7 +95,10 @@ export class GroupLog implements LogStorage, PlacementSink {
     return this.#recovered
   }
 
-  /** The entries' data must not change until the promise settles. */
+  /**
+   * Appends the entries and the hard state, and resolves when they are synced. The entries' data must not change until
+   * the promise settles.
+   */
   append(batch: { readonly hardState?: HardState; readonly entries: readonly Entry[] }): Promise<void> {
     const { entries } = batch
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
@@ -155,7 +158,8 @@ export class GroupLog implements LogStorage, PlacementSink {
     if (this.#shared.failure !== undefined) throw this.#shared.failure
     const last = Math.min(this.#lastIndex, from + READ_ENTRIES_MAX - 1)
     if (from < this.held.index.firstIndex || from > last) return []
-    // Both parts are fixed here, synchronously, so a later truncation does not change what this read returns.
+    // The entries to take from disk and from memory are both chosen here, synchronously, so a later truncation does not
+    // change what this read returns.
     let bytes = 0
     let to = from
     for (; to <= last && !this.held.isDamaged(to); to++) {
@@ -166,7 +170,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     const young = to > onDisk ? this.#tail.slice(this.#tailAt(onDisk), this.#tailAt(to)) : []
     if (from === onDisk) return young
     const old = await this.#readPlaced(this.held.slice(from, onDisk))
-    // Only consecutive entries: after a damaged entry the reader takes the rest from elsewhere too.
+    // The result must be consecutive, so it ends before the first damaged entry.
     const gap = old.findIndex((entry, i) => entry.index !== from + i)
     if (gap !== -1) return old.slice(0, gap)
     return old.length < onDisk - from ? old : old.concat(young)
@@ -197,10 +201,10 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Returns those of the given entries that are not durably held. Entries of the log above `committed` count as
+   * Returns those of the given entries that are not durably stored here. Entries of the log above `committed` count as
    * missing, because they may still be replaced or dropped by a reset; by default `committed` is the log's own commit
-   * index. Many references take several turns of the event loop. So the caller pins them first, or a compaction in
-   * between may drop them.
+   * index. A long list takes several turns of the event loop, so the caller must protect the entries from compaction
+   * first.
    */
   async missing(
     references: Iterable<LogIndex>,
@@ -237,7 +241,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     }
   }
 
-  /** Whether a restart at this moment might find records that `held` no longer lists. */
+  /** Whether a truncation or reset is not synced yet, so that a restart now might recover the discarded entries. */
   get isVoiding(): boolean {
     return this.#voiding > 0
   }
@@ -257,11 +261,11 @@ export class GroupLog implements LogStorage, PlacementSink {
    */
   async compact(firstIndex: LogIndex, checkpoint: LogIndex, need: Need): Promise<void> {
     this.#checkpoint = Math.max(this.#checkpoint, checkpoint)
-    // This happens at once, because `need` is valid only for the moment when it was made. The files are removed later,
-    // after `persistCommit`.
+    // The entries are dropped at once, because the list of needed entries is valid only for the moment when it was
+    // made. The files are removed later, after `persistCommit`.
     const first = Math.min(firstIndex, this.held.index.lastIndex + 1)
     this.held.compact(first, this.#lastIndex, need)
-    // Closing the log does not wait for the rest: the entries are gone for every reader already.
+    // Readers no longer see the dropped entries, so closing the log need not wait for this cleanup of the tables.
     await this.#shared.repeat(() => this.held.compactSome(CHUNK_ROWS))
     await this.persistCommit()
   }
@@ -274,7 +278,10 @@ export class GroupLog implements LogStorage, PlacementSink {
     return entries.reduce((sum, { data }) => sum + RECORD_HEADER_BYTES + data.length, 0)
   }
 
-  /** Replaces the entries of the list by their cut copies. If the log is ending, the last ones stay whole. */
+  /**
+   * Replaces each of `entries` by a copy without its unneeded messages. If the log closes or fails meanwhile, the
+   * remaining entries stay whole.
+   */
   #cutAll(entries: Entry[], cutter: EntryCutter): Promise<void> {
     let next = 0
     return this.#shared.repeat(() => {
@@ -329,7 +336,10 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   // ---- appends
 
-  /** Runs once per append. Every field is named, because a spread costs more than all the rest here. */
+  /**
+   * Passes an append to the shared log, and resolves when it is synced. The fields are copied by name, because an
+   * object spread would cost more than the rest of this function.
+   */
   #submit(append: Omit<PendingAppend, 'state' | 'resolve' | 'reject'>): Promise<void> {
     const { sink, head, entries, isRetained, previousTerm, voidsFrom } = append
     if (voidsFrom !== undefined) this.#voiding++
@@ -406,7 +416,10 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   // ---- reads
 
-  /** Entries that are not on disk yet, of at most `bytesMax`; at least one if `placed` is empty. */
+  /**
+   * Returns entries from `from` on that are still only in memory, up to `bytesMax` of data. If the read has no entries
+   * from disk (`placed` is empty), the first entry is returned whatever its size.
+   */
   #youngFrom(from: LogIndex, bytesMax: number, placed: PlacementBuilder): Entry[] {
     const young: Entry[] = []
     let bytes = 0
@@ -431,8 +444,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Other nodes have the retained entries, and those that a checkpoint covers. Above the checkpoint the cluster may
-   * depend on this node's copy.
+   * Handles an entry that fails its checksum. A log entry above the checkpoint throws, because the cluster may depend
+   * on this node's copy. Any other entry is only marked as damaged, because other nodes have it too.
    */
   readonly #onCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError): void => {
     if (index > this.#checkpoint && this.held.isOfLog(index, place)) throw error

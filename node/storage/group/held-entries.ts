@@ -35,7 +35,10 @@ export interface SegmentUse {
 /** Which entries below the log's new beginning are needed. */
 export interface Need {
   readonly live: readonly LiveEntries[]
-  /** Retained entries in this segment or a later one are needed: they were written after `live` was made. */
+  /**
+   * Retained entries in this segment or a later one are kept in any case, because they may have been written after the
+   * list `live` was made.
+   */
   readonly keepFrom: number
 }
 
@@ -44,7 +47,7 @@ export interface Need {
  * the other intact.
  */
 export class HeldEntries {
-  /** The log's entries. */
+  /** The locations on disk of the entries that are part of the Raft log. */
   readonly index: LogIndexTable
   readonly terms: TermRanges
   readonly #retained: RetainedTable
@@ -62,7 +65,7 @@ export class HeldEntries {
     return this.hasCommitted(index, this.index.lastIndex)
   }
 
-  /** Whether the entry is held, if only those entries of the log count that are at or below `committed`. */
+  /** Whether an intact copy of the entry is on disk: a retained one, or one in the log at or below `committed`. */
   hasCommitted(index: LogIndex, committed: LogIndex): boolean {
     if (index <= committed && this.index.has(index) && !this.isDamaged(index)) return true
     return this.#retained.has(index) && !this.#isRetainedDamaged(index)
@@ -143,7 +146,10 @@ export class HeldEntries {
     })
   }
 
-  /** Cleans up about `rowsMax` entries. Returns whether there is more to do. */
+  /**
+   * Purges dropped entries from the table of retained entries, scanning about `rowsMax` of them. Returns whether there
+   * is more to do.
+   */
   compactSome(rowsMax: number): boolean {
     if (this.#retained.purge(rowsMax)) return true
     for (const index of this.#damagedRetained) if (!this.#retained.has(index)) this.#damagedRetained.delete(index)
@@ -163,7 +169,9 @@ export class HeldEntries {
    */
   collect(from: LogIndex, bytesMax: number, placement: PlacementBuilder, last = Number.POSITIVE_INFINITY): number {
     let bytes = 0
-    /** Returns whether the entry fit. */
+    /**
+     * Adds one entry's location to `placement`, unless it exceeds `last` or `bytesMax`. Returns whether it was added.
+     */
     const add = (index: LogIndex, sequence: number, offset: number, bodyBytes: number): boolean => {
       if (index > last || (bytes + bodyBytes > bytesMax && placement.indexes.length > 0)) return false
       bytes += bodyBytes
@@ -221,8 +229,8 @@ export class HeldEntries {
   }
 
   /**
-   * Adds the retained entries to the segments in which they are stored, if these are given. Scans no more than
-   * `rowsMax` entries from `from` on. Returns where to continue, or undefined at the end.
+   * For each segment that is a key of `segments`, adds the indexes of its retained entries to its list. Scans at most
+   * `rowsMax` entries from index `from` on. Returns the index at which to continue, or undefined at the end.
    */
   findRetained(segments: ReadonlyMap<number, LogIndex[]>, from: LogIndex, rowsMax: number): LogIndex | undefined {
     return this.scanRetained(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
@@ -279,7 +287,10 @@ export class HeldEntries {
   }
 }
 
-/** Runs for each retained entry in each compaction, so it makes no closure. */
+/**
+ * Whether any of the sets in `live` contains the entry. This runs for each retained entry in each compaction, so it
+ * uses a plain loop and no closure.
+ */
 function isLive(live: readonly LiveEntries[], index: LogIndex): boolean {
   for (let i = 0; i < live.length; i++) if (live[i]!.has(index)) return true
   return false

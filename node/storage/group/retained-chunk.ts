@@ -25,9 +25,12 @@ export class RetainedChunk {
   offsets: Uint32Array = new Uint32Array()
   bodyBytes: Uint32Array = new Uint32Array()
   count = 0
-  /** Undefined when the chunk is a page of the log, whose indexes are consecutive. */
+  /**
+   * The log index of each entry. Undefined if the chunk was taken over from the log's index table as a whole page,
+   * whose indexes are consecutive.
+   */
   #indexes: Float64Array | undefined = new Float64Array()
-  /** Index of the first row, when the chunk is a page of the log. */
+  /** The log index of the first entry, if the chunk was taken over from the log's index table as a whole page. */
   #firstOfPage: LogIndex = 0
 
   /** Makes a chunk of a whole page that the log is about to drop. `first`: index of the page's first entry. */
@@ -132,7 +135,7 @@ export class RetainedChunk {
     return rest
   }
 
-  /** Keeps only the rows that pass. */
+  /** Removes from the chunk every entry for whose row number `passes` returns false. */
   retain(passes: (row: number) => boolean): void {
     const indexes = this.#own(this.count)
     let kept = 0
@@ -154,14 +157,20 @@ export class RetainedChunk {
     else for (let i = row; i < to; i++) target[at + i - row] = this.#firstOfPage + i
   }
 
-  /** Gives the chunk columns of its own with capacity for `rows`. Returns the column of indexes. */
+  /**
+   * Makes sure that the chunk has its own arrays, not those of a page of the log's index table, with capacity for
+   * `rows` entries. Returns the array of log indexes.
+   */
   #own(rows: number): Float64Array {
     const capacity = this.#indexes?.length ?? 0
     if (this.#indexes !== undefined && rows <= capacity) return this.#indexes
     return this.#resize(Math.min(CHUNK_ROWS, Math.max(CAPACITY_AT_FIRST, rows, 2 * capacity)))
   }
 
-  /** Allocates one buffer for all columns, because four allocations take ten times as long. */
+  /**
+   * Moves the chunk's columns into arrays for `capacity` entries, and returns the column of indexes. The arrays share
+   * one buffer, because four allocations take ten times as long.
+   */
   #resize(capacity: number): Float64Array {
     const { sequences, offsets, bodyBytes, count } = this
     const buffer = new ArrayBuffer(capacity * ROW_BYTES)

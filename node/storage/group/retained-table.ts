@@ -16,21 +16,21 @@ import { CHUNK_ROWS, RetainedChunk, type RetainedPlace } from './retained-chunk.
 /** Called for one retained entry. Returns whether to continue with the next. */
 export type VisitRetained = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
 
-/** Rows that are to be dropped: those below `before` that are not needed. */
+/** Selects the retained entries that a compaction drops: those below the index `before` that are not needed. */
 export interface Drop {
   readonly before: LogIndex
   readonly isNeeded: (index: LogIndex, sequence: number) => boolean
 }
 
 export class RetainedTable {
-  /** Bytes of the records of all rows, dropped rows that are yet to be purged included. */
+  /** The bytes that retained entries take in each segment, including dropped entries that are not purged yet. */
   readonly use = new SegmentBytes()
   #chunks: RetainedChunk[] = []
   /** The chunk that was looked up last. The next lookup is mostly in the same one. */
   #recent = 0
-  /** The drop in progress. Below `from` all dropped rows have been purged. */
+  /** Selects the entries that a compaction has dropped, while they are being purged. The purge has reached `from`. */
   #drop: (Drop & { from: LogIndex }) | undefined
-  /** Rows that were put since the drop began. They are exempt from it. */
+  /** The entries that were added or moved since the last call of `drop`, which therefore does not apply to them. */
   readonly #spared = new Set<LogIndex>()
 
   has(index: LogIndex): boolean {
@@ -60,8 +60,8 @@ export class RetainedTable {
   }
 
   /**
-   * Takes over the log's entries from `first` to `last`, except those that are retained already. Returns the indexes of
-   * these.
+   * Adds the log's entries from `first` to `last` to this table. Entries that are retained already keep their location,
+   * and their indexes are returned.
    */
   takeOver(log: LogIndexTable, first: LogIndex, last: LogIndex): LogIndex[] {
     const had: LogIndex[] = []
@@ -84,7 +84,10 @@ export class RetainedTable {
     return had
   }
 
-  /** Drops rows: they are gone for every reader from now on. The caller then calls `purge` until it returns false. */
+  /**
+   * Hides the selected entries from every reader at once. To free their memory, the caller then calls `purge` until it
+   * returns false.
+   */
   drop(drop: Drop): void {
     this.#drop = { ...drop, from: 0 }
     this.#spared.clear()
@@ -193,7 +196,7 @@ export class RetainedTable {
     return chunk !== undefined && chunk.last < index ? number + 1 : number
   }
 
-  /** The chunk that takes a new row of this index. It has capacity. */
+  /** Returns the chunk into which a new entry of this index belongs. If that is full, it splits it or adds a chunk. */
   #withCapacity(index: LogIndex): RetainedChunk {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]

@@ -27,7 +27,7 @@ interface Part {
   readonly append: PendingAppend
   readonly from: number
   readonly to: number
-  /** The append has no records after these. */
+  /** Whether this part has the last records of its append, so that the append is complete once the batch is synced. */
   readonly completes: boolean
 }
 
@@ -41,7 +41,9 @@ function recordsOf(append: PendingAppend): number {
   return append.entries.length + (append.head === undefined ? 0 : 1)
 }
 
-/** The entry of a record that is not the append's head. */
+/**
+ * Returns the log entry that is written as record number `record` of the append. That must not be the `head` record.
+ */
 function entryOf(append: PendingAppend, record: number): Entry {
   return append.entries[append.head === undefined ? record : record - 1] as Entry
 }
@@ -50,7 +52,10 @@ function bodyOf(append: PendingAppend, record: number): Uint8Array {
   return append.head !== undefined && record === 0 ? append.head.body : entryOf(append, record).data
 }
 
-/** The batch with the state of every group in front, as a segment's first batch must begin. */
+/**
+ * Returns the batch with a state record for every Raft group in front. A segment's first batch must begin with these,
+ * so that recovery does not depend on older segments.
+ */
 export function withOpening(batch: Batch, states: readonly GroupState[]): Batch {
   const opening = states.map((state) => ({
     append: plainAppend(state, state.toRecord()),
@@ -166,8 +171,8 @@ export class BatchBuilder {
   }
 
   /**
-   * The bytes of the batch for its location: `offset` in the segment of `seed`. `groups`: see batch.ts. The buffers are
-   * valid until the next call.
+   * Encodes the batch for writing at `offset`, with checksums that start from the segment's `seed`. `groups` is the
+   * number of Raft groups with a record before this batch. The buffers are valid until the next call.
    */
   encode(batch: Batch, number: number, groups: number, seed: number, offset: number): Uint8Array[] {
     const buffers: Uint8Array[] = []
@@ -201,8 +206,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Reserves memory in the arena and returns its offset. Buffers that were given out before keep the arena of which
-   * they are views.
+   * Reserves `bytes` in the reusable encoding buffer (`#arena`), and returns their offset. If the buffer must grow,
+   * views that were handed out earlier stay valid, because they keep the old buffer.
    */
   #reserve(bytes: number): number {
     const at = this.#arenaUsed

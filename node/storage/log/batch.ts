@@ -21,7 +21,7 @@ export const BATCH_HEADER_BYTES = 40
 const MAGIC = 0x61_62_71_6d
 
 export interface BatchHeader {
-  /** Counts from 1 through all segments. */
+  /** The batch's sequence number, which counts from 1 across all segments. */
   readonly number: number
   readonly syncedThrough: number
   readonly recordBytes: number
@@ -40,7 +40,7 @@ export function encodeBatchHeader(target: Buffer, header: BatchHeader, seed: num
   target.writeUInt32LE(crc32(target.subarray(4, BATCH_HEADER_BYTES), seed), 0)
 }
 
-/** undefined: the header is damaged, or no batch was ever written at this location. */
+/** Decodes the batch header at `at`. Returns undefined if it is damaged, or if no batch was ever written there. */
 export function decodeBatchHeader(segment: Buffer, at: number, seed: number): BatchHeader | undefined {
   if (at + BATCH_HEADER_BYTES > segment.length || segment.readUInt32LE(at + 4) !== MAGIC) return undefined
   const expected = crc32(segment.subarray(at + 4, at + BATCH_HEADER_BYTES), placeSeed(seed, at))
@@ -58,7 +58,7 @@ export interface PlacedRecord {
   readonly header: RecordHeader
   /** Where the record's header begins in the segment. */
   readonly offset: number
-  /** undefined: the body fails its checksum. */
+  /** The record's body, or undefined if it fails its checksum. */
   readonly body: Buffer | undefined
 }
 
@@ -68,7 +68,7 @@ export interface DecodedRecords {
    * unknown.
    */
   readonly records: readonly PlacedRecord[]
-  /** Where that bad header is; undefined when every header is intact. */
+  /** The offset of the first damaged record header, or undefined if every header is intact. */
   readonly brokenAt: number | undefined
   /** Every byte of every record is as it was written. */
   readonly isIntact: boolean

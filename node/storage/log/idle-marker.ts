@@ -10,7 +10,7 @@ export class IdleMarker {
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #afterMs: number
   readonly #write: () => boolean
-  /** The last batch on disk has no successor yet, so a marker is needed. */
+  /** Whether a marker is needed, because nothing was written after the last batch that would prove it was synced. */
   #isDue = false
   /** A batch was written since the timer was set. */
   #isBusy = false

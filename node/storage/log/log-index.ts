@@ -12,7 +12,7 @@ import { SegmentBytes } from './segment-bytes.ts'
 /** 2^32 segments are as many as the columns can address. With segments of the usual size that is 128 PiB of log. */
 export const SEQUENCES_MAX = 0xffff_ffff
 
-/** A power of two. */
+/** The number of entries in one page of the in-memory index table. It is a power of two. */
 export const PAGE_ENTRIES = 4096
 
 /** Where one record is stored. */
@@ -33,7 +33,7 @@ export interface Placement {
   readonly bodyBytes: readonly number[]
 }
 
-/** Where entries are stored, row by row. */
+/** One page of the in-memory index table: the segment, offset and body size of each entry, in parallel arrays. */
 export interface IndexPage {
   readonly sequences: Uint32Array
   readonly offsets: Uint32Array
@@ -41,14 +41,14 @@ export interface IndexPage {
 }
 
 export class LogIndexTable {
-  /** Bytes of the records of all entries in the table. */
+  /** The bytes that the records of the table's entries take in each segment. */
   readonly use = new SegmentBytes()
   #firstIndex: LogIndex
   #pages: IndexPage[] = []
   /** Rows at the front of the first page that were dropped. */
   #skipped = 0
   #count = 0
-  /** Entries that were moved, all of them to newer segments. All others are stored in the order of their indexes. */
+  /** Entries whose repaired copy was written to a newer segment. All other entries are on disk in index order. */
   readonly #moved = new Set<LogIndex>()
 
   constructor(firstIndex: LogIndex = 1) {
@@ -127,19 +127,19 @@ export class LogIndexTable {
     this.#firstIndex = firstIndex
   }
 
-  /** The entry must be in the table. */
+  /** Returns the sequence number of the segment that stores the entry. The entry must be in the table. */
   sequenceOf(index: LogIndex): number {
     const row = this.#rowOf(index)
     return this.#pageOf(row).sequences[row % PAGE_ENTRIES] as number
   }
 
-  /** The entry must be in the table. */
+  /** Returns the offset of the entry's record in its segment. The entry must be in the table. */
   offsetOf(index: LogIndex): number {
     const row = this.#rowOf(index)
     return this.#pageOf(row).offsets[row % PAGE_ENTRIES] as number
   }
 
-  /** The entry must be in the table. */
+  /** Returns the size of the entry's data. The entry must be in the table. */
   bodyBytesOf(index: LogIndex): number {
     const row = this.#rowOf(index)
     return this.#pageOf(row).bodyBytes[row % PAGE_ENTRIES] as number
@@ -157,8 +157,8 @@ export class LogIndexTable {
   }
 
   /**
-   * The page that begins with this entry, if it ends at or before `last`. A caller that keeps the page drops its
-   * entries from the log at once.
+   * Returns the table's page if it begins exactly at entry `index` and ends at or before `last`. The page is not
+   * copied, so a caller that keeps it must drop its entries from this table at once.
    */
   wholePage(index: LogIndex, last: LogIndex): IndexPage | undefined {
     const row = this.#rowOf(index)
@@ -180,14 +180,14 @@ export class LogIndexTable {
     })
   }
 
-  /** Takes the records of these entries out of `use`; `to` is exclusive. */
+  /** Subtracts the entries from `from` to `to` (exclusive) from the count of bytes in each segment (`use`). */
   #release(from: LogIndex, to: LogIndex): void {
     this.#eachPage(from, to, (page, row, end) => this.use.takeRows(page, row, end))
   }
 
   /**
-   * Visits the pages of consecutive entries, `to` exclusive. In each page the rows from `row` to `end` count; the first
-   * is that of `index`.
+   * Calls `visit` for each page that has entries from `from` to `to` (exclusive). In the page these are the rows from
+   * `row` to `end` (exclusive), and `index` is the log index of the first of them.
    */
   #eachPage(
     from: LogIndex,

@@ -30,7 +30,10 @@ const OPEN_FILES_MAX = 8
 /** Called for an entry that is damaged at the location where it was read. */
 export type OnCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError) => void
 
-/** Records `from` (inclusive) to `to` (exclusive) of a placement, all in one segment, and the bytes around them. */
+/**
+ * One disk read: a byte range of a segment that covers the requested records number `from` to `to` (exclusive), and the
+ * gaps between them.
+ */
 interface Span {
   readonly sequence: number
   readonly offset: number
@@ -103,7 +106,8 @@ export class LogReader {
   }
 
   /**
-   * Waits for the reads in progress: if a descriptor were closed too early, its number might already mean another file.
+   * Closes all segment files. It first waits for the reads in progress, because the number of a closed descriptor might
+   * be reused for another file.
    */
   async close(): Promise<void> {
     await this.#semaphore.idle()

@@ -5,7 +5,7 @@ import { RecordType } from './record.ts'
 
 /** Receives the location of each entry of a synced batch, in log order. */
 export interface PlacementSink {
-  /** `offset`: of the record's header. */
+  /** Reports where the entry was written: the segment, and the offset of its record's header. */
   onPlaced(entry: Entry, segment: number, offset: number): void
 }
 
@@ -21,9 +21,9 @@ export interface PendingAppend {
   /** Term of the entry before the first one; 0 for retained entries. */
   readonly previousTerm: Term
   /**
-   * The lowest segment that may hold records which this append makes void; undefined when there are none. The segment
-   * that takes the append must outlive the segments from `voidsFrom` on. Otherwise their void records would be
-   * recovered as valid.
+   * If this append truncates or resets the log: the lowest segment that may hold the discarded records. The segment
+   * that takes the append must outlive the segments from `voidsFrom` on. Otherwise recovery would take the discarded
+   * records for valid ones.
    */
   readonly voidsFrom: number | undefined
   resolve(): void

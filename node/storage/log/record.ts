@@ -32,7 +32,7 @@ export const RecordType = {
   ...EntryType,
   /** `term` and `index` are the hard state's term and commit index; the body is its vote. */
   hardState: 16,
-  /** The state that recovery needs before a group's next record: see group-state.ts. */
+  /** A group's hard state and the end of its log, so that recovery does not need older segments (group-state.ts). */
   groupState: 17,
   /** The log is empty and continues after the entry (index, term). */
   base: 18,
@@ -76,7 +76,10 @@ export function termBits(term: number): number {
   return term % TWO_32
 }
 
-/** `seed`: of the record's location, see placeSeed. */
+/**
+ * Writes a record's header into `target` at `at`. `seed` (from `placeSeed`) ties the header's checksum to the record's
+ * location on disk.
+ */
 export function encodeRecordHeader(target: Buffer, at: number, header: RecordHeader, seed: number): void {
   target.writeUInt32LE(header.bodyChecksum, at + 4)
   target.writeUInt32LE(header.bodyBytes, at + 8)
@@ -89,7 +92,7 @@ export function encodeRecordHeader(target: Buffer, at: number, header: RecordHea
   target.writeUInt32LE(crc32(target.subarray(at + 4, at + RECORD_HEADER_BYTES), seed), at)
 }
 
-/** undefined: the header is damaged, or no record was ever written at this location. */
+/** Decodes the record header at `at`. Returns undefined if it is damaged, or if no record was ever written there. */
 export function decodeRecordHeader(source: Buffer, at: number, seed: number): RecordHeader | undefined {
   if (at + RECORD_HEADER_BYTES > source.length) return undefined
   if (source.readUInt32LE(at) !== crc32(source.subarray(at + 4, at + RECORD_HEADER_BYTES), seed)) return undefined

@@ -7,7 +7,7 @@
 import { invariant } from '../../../raft/index.ts'
 import { RECORD_HEADER_BYTES } from './record.ts'
 
-/** The segments of records, and the sizes of their bodies, row by row. */
+/** Parallel arrays with the segment and the body size of each record. */
 export interface RecordColumns {
   readonly sequences: Uint32Array
   readonly bodyBytes: Uint32Array
@@ -28,14 +28,14 @@ export class SegmentBytes {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /** Removes such a record from the count. */
+  /** Subtracts a record with a body of this size from the segment's count. */
   take(sequence: number, bodyBytes: number): void {
     this.#take(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
   /**
-   * Adds the records of many rows, `to` exclusive. Rows next to each other are mostly stored in one segment, so each
-   * run is added at once.
+   * Counts the records at positions `from` to `to` (exclusive) of `columns`. Consecutive records of one segment are
+   * added in one step.
    */
   addRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
@@ -83,7 +83,7 @@ export class SegmentBytes {
   }
 }
 
-/** The first row that is stored in another segment. */
+/** Returns the first position after `from` whose record is in another segment than the one at `from`; at most `to`. */
 function endOfRun({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1

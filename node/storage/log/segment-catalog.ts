@@ -18,8 +18,8 @@ export interface SegmentInfo {
   /** Size of the file. */
   readonly bytes: number
   /**
-   * The segment may be removed only when all from this one up to itself are gone. If this is its own sequence, it may
-   * be removed at any time.
+   * This segment may be removed only after all older segments from `guardsFrom` on, because it has records that
+   * invalidate theirs. If this is the segment's own sequence number, it may be removed at any time.
    */
   guardsFrom: number
   /**
@@ -38,7 +38,7 @@ export class SegmentCatalog {
     return this.#segments.size
   }
 
-  /** The lowest sequence. Whenever something is removed, there is a segment in use. */
+  /** The sequence number of the oldest segment. The catalog must not be empty; the segment in use is never removed. */
   get first(): number {
     return this.#segments.keys().next().value as number
   }
@@ -48,13 +48,16 @@ export class SegmentCatalog {
     this.#segments.set(sequence, { sequence, bytes, guardsFrom: sequence })
   }
 
-  /** Records that the segment has records which void records in segments from `voidsFrom` on. */
+  /** Records that segment `sequence` invalidates records in segments from `voidsFrom` on, and so must outlive them. */
   guard(sequence: number, voidsFrom: number): void {
     const segment = this.#segments.get(sequence)
     if (segment !== undefined) segment.guardsFrom = Math.min(segment.guardsFrom, voidsFrom)
   }
 
-  /** Segment `sequence` is damaged or missing. Segment `until` holds the record of that damage. */
+  /**
+   * Notes that segment `sequence` is damaged or missing, and that segment `until` holds the record of that damage.
+   * Segments up to `until` may then be removed only oldest first.
+   */
   distrust(sequence: number, until: number): void {
     this.#suspectUpTo = Math.max(this.#suspectUpTo, sequence)
     for (const segment of this.#segments.values()) {
@@ -63,8 +66,8 @@ export class SegmentCatalog {
   }
 
   /**
-   * Whether there is damage in this segment or after it. Such a segment should be rewritten, so that the segments that
-   * guard it can be removed.
+   * Whether there is damage in this segment or after it. Such a segment should be rewritten, because it keeps newer
+   * segments from being removed.
    */
   isSuspect(sequence: number): boolean {
     return sequence <= this.#suspectUpTo
@@ -75,7 +78,10 @@ export class SegmentCatalog {
     return [...this.#segments.values()].filter((segment) => segment.sequence < sequence)
   }
 
-  /** The candidates that may be removed now, in one step, ascending. */
+  /**
+   * Returns those of `candidates` that may be removed together now, in ascending order. A segment is left out if it
+   * must outlive an older segment that stays.
+   */
   removable(candidates: ReadonlySet<number>): number[] {
     const found: number[] = []
     /** The newest segment so far that stays. */

@@ -49,7 +49,7 @@ export class SegmentFiles {
   }
 
   /**
-   * undefined: the sector cannot be read, or holds no intact header, or holds the header of another segment. Throws
+   * Reads a segment's header. Resolves with undefined if it is unreadable, damaged, or that of another segment. Throws
    * DamagedLogError for the header of another node or of an unknown format, because this node must not continue with
    * such a file.
    */
@@ -87,7 +87,7 @@ export class SegmentFiles {
     await this.#files.remove(this.path(sequence))
   }
 
-  /** Removes the files that were to become segments. A start does not need them. */
+  /** Deletes the spares: files of removed segments that were kept for reuse. They may still hold old records. */
   async removeSpares(): Promise<void> {
     for (const name of await this.#files.list(this.#directory)) {
       if (isSpareName(name)) await this.#files.remove(join(this.#directory, name))

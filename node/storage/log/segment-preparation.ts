@@ -37,7 +37,7 @@ export class SegmentPreparation {
   /** Resolves with the file when it is ready. */
   readonly ready: Promise<File>
   readonly #options: PreparationOptions
-  /** Bytes that may be filled so far. */
+  /** How many bytes of the file may be filled with zeros so far. `allow` raises this limit as the log grows. */
   #allowed = 0
   #isSparse = false
   #abandoned = false
@@ -52,7 +52,8 @@ export class SegmentPreparation {
   }
 
   /**
-   * Lets the filling continue up to `bytes`. So it keeps pace with the log and does not compete with it all at once.
+   * Allows zeros to be written up to offset `bytes` of the new file. The writer raises this limit as the log grows, so
+   * that the zeros do not compete with appends for the disk all at once.
    */
   allow(bytes: number): void {
     this.#allowed = Math.max(this.#allowed, bytes)
@@ -72,7 +73,7 @@ export class SegmentPreparation {
     return file
   }
 
-  /** Stops soon and closes the file, which stays as it is. */
+  /** Stops writing zeros after the current write, and closes the file without deleting it. */
   async abandon(): Promise<void> {
     this.#abandoned = true
     this.#wake?.()
@@ -93,7 +94,7 @@ export class SegmentPreparation {
         await spares.become(spare, sequence)
         return file
       }
-      // A spare that is not filled to its end still holds old records.
+      // A recycled file (a spare) that is only partly zeroed still holds old records, so it must not become a segment.
       if (this.#abandoned) return file
       await file.close()
       spares.putBack(spare)
@@ -112,8 +113,8 @@ export class SegmentPreparation {
   }
 
   /**
-   * Fills the file from its start. Even a sparse file gets zeros up to `bytesMin`. Returns whether the whole segment is
-   * filled.
+   * Fills the file with zeros from its start. If the file is to stay sparse, this stops once `bytesMin` bytes are
+   * written. Returns whether the whole segment is filled.
    */
   async #fill(file: File, bytesMin: number): Promise<boolean> {
     const { segmentBytes } = this.#options

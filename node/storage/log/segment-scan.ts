@@ -20,7 +20,7 @@ export interface FoundBatch {
   readonly brokenAt: number | undefined
   /** Every byte of the batch is as it was written. */
   readonly isIntact: boolean
-  /** Where the walk expected a batch, if that was before this one. */
+  /** If the scan skipped damaged bytes to find this batch: the offset at which it had expected a batch. */
   readonly skippedFrom: number | undefined
 }
 
@@ -53,7 +53,9 @@ function findBatchHeader(segment: Buffer, from: number, to: number, seed: number
   return undefined
 }
 
-/** Where the last byte that is not zero ends, from `offset` on; `offset` when all are zero. */
+/**
+ * Returns the offset just after the segment's last non-zero byte, or `offset` if there are only zeros from there on.
+ */
 export function endOfContent(segment: Buffer, offset: number): number {
   let end = segment.length
   const isZero = (from: number) => segment.compare(zeros, 0, end - from, from, end) === 0

@@ -15,7 +15,10 @@ import { join } from 'node:path'
 import type { Files } from '../files/files.ts'
 import { segmentName, spareName } from './segment.ts'
 
-/** With segments added and removed at the same rate, more spares than this are rarely needed. */
+/**
+ * The most files of removed segments that are kept for reuse. If segments are added and removed at the same rate, more
+ * are rarely needed.
+ */
 export const SPARES_MAX = 2
 
 export interface SparesOptions {
@@ -56,7 +59,7 @@ export class SegmentSpares {
     this.#paths.push(...fresh)
   }
 
-  /** Gives a spare to the caller, who fills it with zeros. */
+  /** Hands out the path of a recycled segment file, if there is one. The caller must overwrite it with zeros. */
   take(): string | undefined {
     return this.#paths.shift()
   }

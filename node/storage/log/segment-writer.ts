@@ -58,9 +58,15 @@ export function recordBytesThatFit(segmentBytes: number): number {
 const LARGE_BATCH_BYTES = 128 * 1024
 /** A batch also counts as large if it fills this share of a segment. That matters for the tiny segments of simulations. */
 const LARGE_BATCH_SHARE = 1 / 8
-/** A sparse segment reserves no space. So segments are preallocated unless the disk has space for this many more. */
+/**
+ * A sparse file reserves no disk space. So a new segment may be sparse only if the disk has space for this many
+ * segments; otherwise it is preallocated with zeros.
+ */
 const AMPLE_SEGMENTS = 16
-/** A segment that was planned as sparse is filled after all, while the log waits, if the space has fallen below this. */
+/**
+ * If the disk has space for fewer segments than this, a segment that was planned as a sparse file is preallocated with
+ * zeros after all, while appends wait.
+ */
 const SPARSE_SEGMENTS_MIN = 8
 
 export class SegmentWriter {
@@ -70,17 +76,18 @@ export class SegmentWriter {
   #seed: number
   /** The bytes that large batches have taken in the segment in use. */
   #largeBytes = 0
-  /** As of the last change of segments. */
+  /** Whether the disk had space for `AMPLE_SEGMENTS` segments when the writer moved to the current segment. */
   #hasAmpleSpace = false
   /** Header of a segment that has no batch yet. */
   #unwrittenHeader: Buffer | undefined
   /**
-   * Invariant: absent only until the segment's first batch is synced. An earlier preparation would pile up segments
-   * that are never used. And the file that is created with it proves to recovery that the first batch was synced.
+   * Prepares the file of the next segment. Undefined until the current segment's first batch is synced: an earlier
+   * preparation would pile up unused segments, and the file that it creates proves to recovery that this batch was
+   * synced.
    */
   #next: SegmentPreparation | undefined
 
-  /** `file`: the segment in use, opened. */
+  /** Continues the log at `end`. `file` is the open file of the segment in use, if there is one. */
   constructor(options: SegmentWriterOptions, end: LogEnd, file: File | undefined) {
     this.#options = options
     this.#end = end
@@ -135,7 +142,8 @@ export class SegmentWriter {
     const end = alignToSector(offset + batchBytes)
     this.#end = { sequence, offset: end, segmentBytes, lastBatch: lastBatch + 1, highest }
     if (batchBytes >= Math.min(LARGE_BATCH_BYTES, LARGE_BATCH_SHARE * segmentBytes)) this.#largeBytes += end - offset
-    // The next segment is filled at twice the log's own pace, so that it is ready when this one is half full.
+    // The next segment is filled with zeros at twice the log's own pace, so that it is ready when this one is half
+    // full.
     if (!this.#isNextSparse) this.#next?.allow(2 * end)
   }
 

@@ -30,7 +30,7 @@ export interface LogIdentity {
 }
 
 export interface SegmentHeader {
-  /** Counts from 1 without gaps; also the file's name. */
+  /** The segment's number, which counts from 1 without gaps and is also the file's name. */
   readonly sequence: number
   /** Number of the first batch in this segment. All batches before it are synced. */
   readonly firstBatch: number
@@ -54,7 +54,7 @@ export function isSpareName(name: string): boolean {
   return /^\d{16}\.spare$/.test(name)
 }
 
-/** undefined: this is not the name of a segment. */
+/** Returns the sequence number in a segment's file name, or undefined if the name is not that of a segment. */
 export function segmentSequence(name: string): number | undefined {
   return /^\d{16}\.wal$/.test(name) ? Number(name.slice(0, 16)) : undefined
 }
@@ -72,7 +72,10 @@ export function segmentSeed(identity: LogIdentity, sequence: number): number {
   return crc32(`${sequence}\0${identity.nodeId}\0${identity.incarnation}`)
 }
 
-/** Start value for one location in the segment. Bytes that were written at another offset fail too. */
+/**
+ * Returns the start value for the checksum of a header at `offset` in the segment with this `seed`. So bytes that were
+ * written for another offset fail the check.
+ */
 export function placeSeed(seed: number, offset: number): number {
   return (seed ^ offset) >>> 0
 }
@@ -99,7 +102,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes
 }
 
-/** undefined: the header is not whole. 'unknownVersion': it is intact, but this release does not support its format. */
+/**
+ * Decodes a segment's header. Returns undefined if it is incomplete or damaged, and 'unknownVersion' if it is intact
+ * but this release does not support its format.
+ */
 export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | 'unknownVersion' | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined
   const sector = bytes.subarray(0, SEGMENT_HEADER_BYTES)

@@ -12,8 +12,8 @@ const CHUNK_BYTES = 256 * 1024
 /** A page of the operating system: the smallest piece that fails by itself. */
 const PIECE_BYTES = 4096
 /**
- * Pieces of one file that may fail. A disk may retry for seconds before it reports an error, and a disk that fails in
- * more places is broken.
+ * How many 4 KiB pieces of one read may be unreadable before the read fails. A disk may retry for seconds before it
+ * reports an error, and a disk that fails in more places is broken.
  */
 const FAILED_PIECES_MAX = 64
 const FILLER = 0xff

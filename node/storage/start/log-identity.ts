@@ -8,7 +8,7 @@ export async function segmentNames(files: Files, logDirectory: string): Promise<
   return (await files.list(logDirectory)).filter((name) => segmentSequence(name) !== undefined)
 }
 
-/** undefined: no header is intact, or the headers disagree. */
+/** Returns the node id and incarnation in the segment headers, or undefined if no header is intact or they disagree. */
 export async function readLogIdentity(files: Files, logDirectory: string): Promise<LogIdentity | undefined> {
   let found: LogIdentity | undefined
   for (const name of await segmentNames(files, logDirectory)) {

@@ -33,7 +33,7 @@ export interface ZeroFill extends Place {
   readonly bytes: number
 }
 
-/** Bytes that are to be written once more at their own location. */
+/** Bytes that recovery writes again at the same location, because they may so far be only in the page cache. */
 export interface Rewrite extends Place {
   readonly data: Buffer
 }
@@ -72,9 +72,12 @@ export class LogScan {
   #used = 0
   #highest = 0
   #lastBatch = 0
-  /** Number of the next batch, where it is certain. */
+  /** The number that the next batch must have. Undefined if it is unknown, as after missing or damaged records. */
   #expected: number | undefined
-  /** What may have been lost of groups of which no record was seen yet. */
+  /**
+   * The kind of gap (removed or damaged records) passed so far. It applies to Raft groups whose first record is still
+   * to come, since their earlier records may have been in the gap.
+   */
   #before: Hole | undefined
   #end: Omit<LogEnd, 'lastBatch' | 'highest'> = { sequence: 0, offset: 0, segmentBytes: 0 }
 
@@ -124,7 +127,9 @@ export class LogScan {
     return this.#accepted.get(`${sequence}:${offset}`)
   }
 
-  /** Records that synced data is corrupt or missing. `hole`: records may be missing there. */
+  /**
+   * Records that synced data is corrupt or missing. `hole` says whether whole records may be missing at that location.
+   */
   #damage(sequence: number, offset: number, what: string, hole = true): void {
     this.#damages.push({ sequence, offset, what })
     if (hole) this.#hole('damaged')
@@ -140,7 +145,10 @@ export class LogScan {
     for (const history of this.groups.values()) history.onHole(hole)
   }
 
-  /** The file after the segment in use is missing. It was created before that segment took its first batch. */
+  /**
+   * Reports as damage that the file after the segment in use is missing. That file must exist, because it was created
+   * before the segment took its first batch.
+   */
   #missSuccessor(sequence: number): void {
     // An earlier start may have reported this, and may have ended before it created the file again.
     const isReported = this.#acceptedIn({ sequence, offset: 0 }) !== undefined
@@ -171,7 +179,10 @@ export class LogScan {
     this.#end = { sequence: this.#used, offset: 0, segmentBytes: 0 }
   }
 
-  /** A second batch proves that the first one and the header had been synced. */
+  /**
+   * Whether a segment without an intact header had been in use. A second batch in it proves that the first batch and
+   * the header had been synced.
+   */
   async #provesUse(sequence: number): Promise<boolean> {
     const { bytes, seed } = await this.#segments.read(sequence)
     const batches = walkBatches(bytes, seed)
@@ -180,8 +191,8 @@ export class LogScan {
   }
 
   /**
-   * Classifies the missing files from `from` up to `to`, which exists. So no range of removed segments goes beyond
-   * `to`.
+   * Classifies each missing segment file from `from` to `to` (exclusive) as removed on purpose, lost, or not used yet.
+   * The file `to` exists, so no range of removed segments goes beyond it.
    */
   #passMissing(from: number, to: number): void {
     let sequence = from
@@ -209,7 +220,7 @@ export class LogScan {
     this.#expected = header?.firstBatch ?? this.#expected
     if (sequence === this.#used) this.#scanLast(segment, header)
     else this.#scanFinished(segment, header)
-    // Without these headers the segment's original length is unknown.
+    // With neither this segment's header nor the next one's, its original length is unknown, so records may be missing.
     if (header === undefined && !this.#headers.has(sequence + 1)) this.#hole('damaged')
     if (header !== undefined && bytes.length < header.segmentBytes) {
       this.#damage(sequence, bytes.length, `the segment is truncated: it had ${header.segmentBytes} bytes`)
@@ -217,7 +228,8 @@ export class LogScan {
   }
 
   /**
-   * All of this segment was synced before the next one was used. The next one's header records where this one ended.
+   * Scans a segment that is not the last one. All of it was synced before the next one was used, so any bad batch is
+   * damage. The next segment's header records where this one ended.
    */
   #scanFinished({ sequence, bytes, seed }: Segment, header: SegmentHeader | undefined): void {
     const next = this.#headers.get(sequence + 1)
@@ -233,7 +245,10 @@ export class LogScan {
     if (!(isAllThere && isLastThere) && !isCut) this.#damage(sequence, end, this.#badBatch)
   }
 
-  /** The last batch of the log may be torn, or intact only in the page cache. */
+  /**
+   * Scans the last segment in use, and finds the end of the log. Its last batch may be torn by a crash, or intact only
+   * in the page cache.
+   */
   #scanLast(segment: Segment, header: SegmentHeader | undefined): void {
     const { sequence, bytes, seed } = segment
     let last: FoundBatch | undefined
@@ -255,7 +270,10 @@ export class LogScan {
     this.#lastBatch = Math.max(this.#lastBatch, (header?.firstBatch ?? 1) - 1)
   }
 
-  /** The file two ahead is created only after this batch was synced. */
+  /**
+   * Whether the first batch of the last used segment is known to be synced. The file two segments ahead proves that,
+   * because it is created only afterwards.
+   */
   get #isFirstBatchSynced(): boolean {
     return this.#highest >= this.#used + FILES_AHEAD
   }

@@ -6,7 +6,10 @@ import { join } from 'node:path'
 import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
 
-/** Resolves with the folder's path when the move is durable. Names that do not exist are left out. */
+/**
+ * Moves the parts `names` of the data directory into a new `lost-…` folder, and skips those that do not exist. Resolves
+ * with the folder's path when the move is durable.
+ */
 export async function quarantine(
   files: Files,
   dataDir: string,
@@ -18,7 +21,7 @@ export async function quarantine(
   return lost
 }
 
-/** The same for some files of a folder of the data directory. */
+/** Moves the files `names` from `folder` of the data directory into a folder of that name in a new `lost-…` folder. */
 export async function quarantineFiles(
   files: Files,
   dataDir: string,

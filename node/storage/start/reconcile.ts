@@ -12,14 +12,14 @@ import type { LogIndex, RecoveredLog, SnapshotMark, Term } from '../../../raft/i
 import type { CheckpointOrigin } from '../store/checkpoints.ts'
 
 export interface Mismatch {
-  /** The log must continue after this entry. */
+  /** The checkpoint's last entry. The log must be reset so that it continues after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term }
   /** Whether the reset loses synced entries. */
   readonly forgets: boolean
   readonly what: string
 }
 
-/** undefined: log and checkpoint are consistent. */
+/** Returns how the recovered log contradicts the checkpoint, or undefined if the two are consistent. */
 export function findMismatch(
   log: RecoveredLog,
   checkpoint: { readonly mark: SnapshotMark; readonly origin: CheckpointOrigin } | undefined,

@@ -4,7 +4,9 @@
  */
 import type { Entry } from '../../../raft/index.ts'
 
-/** Bytes that were truncated. Whether they had been synced is unknown. */
+/**
+ * Bytes of an incomplete write at the end of the log, which recovery discards. Whether they had been synced is unknown.
+ */
 export interface Leftover {
   readonly file: string
   readonly offset: number
@@ -29,5 +31,7 @@ export interface RecoveryReport {
   readonly membership?: Entry
 }
 
-/** A bound is needed because a file of garbage would give one damage for every sector. */
+/**
+ * The most damaged locations that recovery reports. Without a limit, a file of garbage would give one for every sector.
+ */
 export const damagesMax = 64

@@ -41,7 +41,10 @@ export interface RecoveryOptions extends ScanOptions {
   readonly files: Files
   readonly directory: string
   readonly identity: LogIdentity
-  /** Awaited before the disk is changed, if anything was found. If it throws, the start ends with that error. */
+  /**
+   * Called with the report if recovery finds damage or a torn write, and awaited before the disk is changed. If it
+   * throws, the start ends with that error.
+   */
   readonly onDoubt: (report: RecoveryReport) => Promise<void>
 }
 
@@ -54,7 +57,10 @@ export interface Recovery {
   readonly accepted: readonly PlacedDamage[] | undefined
 }
 
-/** Throws DamagedLogError, or the errors of the file port and of `onDoubt`. */
+/**
+ * Scans the log's segments, reports any damage to `onDoubt`, and repairs the files. Throws DamagedLogError, or the
+ * errors of the file system and of `onDoubt`.
+ */
 export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   const { files, directory, identity, onDoubt } = options
   await ensureDirectory(files, directory)
@@ -79,7 +85,10 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   return { end: scan.end, groups, catalog, report, accepted: isReported ? undefined : accepted }
 }
 
-/** Whether all synced data is present, as far as the records show. */
+/**
+ * Completes the recovery of each Raft group's log. Returns whether all synced data is present, as far as the records
+ * show.
+ */
 function finishGroups(scan: LogScan): boolean {
   let isComplete = !scan.isGroupLost
   for (const history of scan.groups.values()) {

@@ -21,7 +21,10 @@ const BYTES = 20
 const MAGIC_AT = 4
 const NUMBER_AT = 12
 
-/** Resolves with 0 when there is no number that can be read. Rejects with StorageFailedError. */
+/**
+ * Reads the highest boot id that the directory has used, or 0 if the file is missing or corrupt. Rejects with
+ * StorageFailedError.
+ */
 export function readBoot(files: Files, dataDir: string): Promise<number> {
   return guarded(dataDir, async () => {
     if (!(await files.list(dataDir)).includes(NAME)) return 0

@@ -37,7 +37,7 @@ export interface CheckpointInfo {
 
 type PaceClock = Pick<Clock, 'now' | 'setTimer'>
 
-/** Calls to a writer must not overlap. */
+/** Writes one new checkpoint, chunk by chunk. Each call must have ended before the next one begins. */
 export interface CheckpointWriter {
   /**
    * Resolves when the chunk is durable, after a pause that lets the log's writes through. A chunk has at most 256 KiB.
@@ -75,7 +75,10 @@ export class Checkpoints {
   readonly #clock: PaceClock | undefined
   #current: Held | undefined
   #damaged = false
-  /** Checkpoints that have a successor but are still pinned, by the index of their mark. */
+  /**
+   * Replaced checkpoints that are kept because a reader, such as a transfer to a peer, still uses them (see `pin`). The
+   * key is the checkpoint's log index.
+   */
   readonly #pinned = new Map<LogIndex, Held>()
   /** Keys of a damaged checkpoint. They are deleted when another one replaces it. */
   #remains: readonly string[] = []
@@ -101,7 +104,10 @@ export class Checkpoints {
     return this.#current?.info
   }
 
-  /** Whether the checkpoint cannot be read, or could not at the start. This ends when another one replaces it. */
+  /**
+   * Whether the current checkpoint was found to be corrupt, at the start or by a later read. It stays true until
+   * another checkpoint replaces that one.
+   */
   get damaged(): boolean {
     return this.#damaged
   }
@@ -212,8 +218,8 @@ export class Checkpoints {
   }
 
   /**
-   * Switches in memory at once, so that no read starts on chunks that are about to be deleted. Until the store has
-   * changed too, readers of the new checkpoint read its chunks, which are durable already.
+   * Makes `next` the current checkpoint, and deletes the previous one unless a reader still uses it. The switch happens
+   * in memory first, so that no read starts on chunks that are about to be deleted. The new chunks are durable already.
    */
   async #switch(next: Held): Promise<void> {
     const former = this.#current
@@ -233,7 +239,10 @@ export class Checkpoints {
     return this.#current?.info.mark.index === index ? this.#current : this.#pinned.get(index)
   }
 
-  /** The pause is at least as long as the write was. So on a slow disk a checkpoint takes at most half of the time. */
+  /**
+   * Pauses after the write of a chunk, at least as long as that write took. So on a slow disk a checkpoint takes at
+   * most half of the disk's time.
+   */
   #pauseSince(startedAt: number): Promise<void> {
     const clock = this.#clock
     if (clock === undefined) return Promise.resolve()

@@ -13,18 +13,18 @@ const FORMAT = 1
 
 export interface DoubtMark {
   /**
-   * The boot id of the start at which the doubt arose. A doubt that arises later, while the node runs, has a higher
-   * number of its own. Above 0.
+   * Identifies this mark, and is above 0. It is the boot id of the start that found the possible data loss, or a new,
+   * higher number if the loss was found while the node was running.
    */
   readonly number: number
   /** The cause of the doubt, for operators. */
   readonly reason: string
-  /** Wall clock, milliseconds. */
+  /** When the mark was set, in milliseconds of the wall clock. */
   readonly at: number
 }
 
 export class Doubts {
-  /** There was a mark, but it cannot be read any more. */
+  /** Whether the store had a mark of possible data loss that cannot be read any more. */
   readonly isDamaged: boolean
   readonly #store: Store
   #mark: DoubtMark | undefined
@@ -49,15 +49,15 @@ export class Doubts {
   }
 
   /**
-   * Resolves when the mark and `alongside` are durable. The new doubt replaces an older one: clearing the older one
-   * must not clear the new loss.
+   * Stores the mark that this node may have lost data, in one durable write with the key-value pairs `alongside`. The
+   * mark replaces any older one, so that clearing the older one does not hide the new loss.
    */
   async raise(mark: DoubtMark, alongside: readonly (readonly [string, Uint8Array])[] = []): Promise<void> {
     this.#mark = mark
     await this.#store.write({ puts: [...alongside, recordPut(KEY, FORMAT, mark)] })
   }
 
-  /** Has no effect when another doubt, or none, is current. */
+  /** Deletes the mark that this node may have lost data, but only if the current mark has this number. */
   async clear(number: number): Promise<void> {
     if (this.#mark?.number !== number) return
     await this.#store.write({ deletes: [KEY] })

@@ -29,14 +29,14 @@ export interface IdentityOptions {
   readonly readLogIdentity: () => Promise<LogIdentity | undefined>
   /** Generates a new, unique incarnation. */
   readonly generateIncarnation: () => Incarnation
-  /** Wall clock, milliseconds. */
+  /** Returns the time of the wall clock in milliseconds, which is the lower bound for the new boot id. */
   readonly wallNow: () => number
 }
 
 export interface IdentityRecord {
   readonly nodeId: NodeId
   readonly incarnation: Incarnation
-  /** Absent until the log's first entry is known. */
+  /** The id of the node's cluster. It comes from the log's first entry, and is absent until that is known. */
   readonly clusterId?: string
   /** Set when the record was rebuilt from the log. Its other fields are lost. */
   readonly rebuilt?: true
@@ -125,7 +125,10 @@ export class Identity {
     return this.#record.bootId
   }
 
-  /** Stores the record with this start's boot id. `write` makes the put durable, alone or together with more. */
+  /**
+   * Stores the identity with this start's boot id. A caller may pass its own `write` to store other keys in the same
+   * durable write.
+   */
   async begin(
     write = (put: readonly [string, Uint8Array]): Promise<void> => this.#store.write({ puts: [put] }),
   ): Promise<void> {

@@ -25,7 +25,7 @@ import type { ShortageRetry } from '../files/shortage-retry.ts'
 import { Semaphore } from '../log/semaphore.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
-/** A change that deletes fewer keys frees little. Their space is reclaimed with the next change that deletes many. */
+/** A write must delete at least this many keys to start a LevelDB compaction, because fewer keys free little space. */
 const COMPACT_DELETES = 4
 /** Sorts after every key that begins with the prefix before it, because keys are ASCII. */
 const PREFIX_END = '\uffff'
@@ -33,7 +33,10 @@ const PREFIX_END = '\uffff'
 const HEADER_BYTES = 5
 const FORMAT = 1
 
-/** What `level` offers on a server. Its types declare only what it offers everywhere. */
+/**
+ * The type of a `level` database under Node, which has `compactRange`. The package's types omit that method, because
+ * browsers lack it.
+ */
 type ServerLevel = Level<string, Buffer> & { compactRange(from: string, to: string): Promise<void> }
 
 export interface LevelStoreOptions {
@@ -42,7 +45,9 @@ export interface LevelStoreOptions {
   readonly directory: string
   /** Called once when the disk has failed, even if no write is pending. The node must stop. */
   readonly onFailure?: (error: StorageFailedError) => void
-  /** Without it, a shortage of descriptors is a failure like any other. */
+  /**
+   * Retries operations while file descriptors or memory have run out. Without it, such a shortage is a fatal failure.
+   */
   readonly shortageRetry?: ShortageRetry
 }
 
@@ -62,7 +67,10 @@ export class LevelStore implements Store {
     this.#level = level
   }
 
-  /** Throws IdentityError (`DirectoryInUse`, `StoreDamaged`) or StorageFailedError. */
+  /**
+   * Opens the LevelDB database in the directory, and reads all of it to find corruption now. Throws IdentityError
+   * (`DirectoryInUse`, `StoreDamaged`) or StorageFailedError.
+   */
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
     const { files, directory, shortageRetry } = options
     await ensureDirectory(files, directory)

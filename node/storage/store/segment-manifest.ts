@@ -13,7 +13,7 @@ import { readRecord, recordPut } from './store-record.ts'
 const KEY = 'segments'
 const FORMAT = 2
 
-/** Sequences of segments: `from` and up to, but not including, `to`. */
+/** A range of segment sequence numbers, from `from` to `to` (exclusive). */
 export interface SegmentRange {
   readonly from: number
   readonly to: number
@@ -35,7 +35,10 @@ export interface SegmentManifest {
 /** Nothing was removed yet. */
 export const nothingRemoved: RemovedSegments = { removedBelow: 1, removed: [] }
 
-/** A damaged manifest lists nothing. Segments that are missing at the log's start then count as damage once more. */
+/**
+ * Reads the list of log segments that were removed on purpose. A damaged list counts as empty, so recovery then reports
+ * the removed segments as damage.
+ */
 export async function openSegmentManifest(store: Store): Promise<SegmentManifest> {
   const value = await readRecord<RemovedSegments>(store, KEY, FORMAT).catch((error: unknown) => {
     if (error instanceof DamagedValueError) return nothingRemoved
@@ -47,7 +50,7 @@ export async function openSegmentManifest(store: Store): Promise<SegmentManifest
 class StoredSegmentManifest implements SegmentManifest {
   readonly #store: Store
   #value: RemovedSegments
-  /** The value of the latest write, which may still be in progress. */
+  /** The list of removed segments in the latest write to the store, which may not be durable yet. */
   #latest: RemovedSegments
 
   constructor(store: Store, value: RemovedSegments) {
@@ -74,7 +77,7 @@ export function isRemoved(value: RemovedSegments, sequence: number): boolean {
   return endOfRemoved(value, sequence) > sequence
 }
 
-/** The first segment from this one on that was not removed: this one, or the one after the range that contains it. */
+/** Returns the first sequence number at or after `sequence` whose segment was not removed. */
 export function endOfRemoved({ removedBelow, removed }: RemovedSegments, sequence: number): number {
   if (sequence < removedBelow) return removedBelow
   let low = 0

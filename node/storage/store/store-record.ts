@@ -7,8 +7,8 @@ import { IdentityError } from '../errors.ts'
 import type { Store } from './store.ts'
 
 /**
- * undefined: there is no such record. Rejects with DamagedValueError, or with IdentityError when a later release wrote
- * the record.
+ * Reads the JSON record under `key`, or undefined if there is none. Rejects with DamagedValueError, or with
+ * IdentityError if the record has another `format`, as when a later release wrote it.
  */
 export async function readRecord<T>(store: Store, key: string, format: number): Promise<T | undefined> {
   const bytes = await store.get(key)
@@ -18,7 +18,7 @@ export async function readRecord<T>(store: Store, key: string, format: number): 
   throw new IdentityError('UnknownFormat', `'${key}' in the store has format ${found}, this program knows ${format}`)
 }
 
-/** The record as a put for a change of the store. */
+/** Encodes a record as JSON with its format version, and returns the key-value pair to pass to `Store.write`. */
 export function recordPut(key: string, format: number, record: object): readonly [string, Uint8Array] {
   return [key, new TextEncoder().encode(JSON.stringify({ format, ...record }))]
 }

@@ -18,15 +18,18 @@ export class DamagedValueError extends Error {
 }
 
 export interface StoreChange {
-  /** No key may appear twice, neither here nor among the deletes. */
+  /** The keys and values to write. No key may appear twice, neither here nor among the deletes. */
   readonly puts?: readonly (readonly [key: string, value: Uint8Array])[]
-  /** Keys that need not exist. */
+  /** The keys to delete. It is no error if one does not exist. */
   readonly deletes?: readonly string[]
 }
 
-/** Every promise rejects with StorageFailedError when the disk has failed. The node must stop then (trap 21). */
+/**
+ * A node's durable key-value store. Every call rejects with StorageFailedError when the disk has failed, and the node
+ * must stop then (trap 21).
+ */
 export interface Store {
-  /** undefined: there is no such key. Rejects with DamagedValueError when the value is not what was written. */
+  /** Reads the key's value, or undefined if there is none. Rejects with DamagedValueError if the value is corrupt. */
   get(key: string): Promise<Uint8Array | undefined>
   /** The keys that begin with the prefix, ascending by code units. Keys of damaged values are among them. */
   keys(prefix: string): Promise<string[]>

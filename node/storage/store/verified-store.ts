@@ -24,7 +24,10 @@ interface Contents {
 
 export class VerifiedStore implements Store {
   readonly #store: Store
-  /** Checksum of each listed value, writes in progress included; undefined: the value is known to be absent. */
+  /**
+   * The expected checksum for each key in the table of contents, including writes in progress. Undefined means that the
+   * key was deleted.
+   */
   readonly #sums: Map<string, number | undefined>
   /** Whether a value that is not in `#sums` is known to be absent, and not lost. */
   readonly #isComplete: boolean
@@ -45,8 +48,7 @@ export class VerifiedStore implements Store {
 
   async get(key: string): Promise<Uint8Array | undefined> {
     if (!isListed(key)) return this.#store.get(key)
-    // The checksum after the writes that were begun before this call. The read below sees the value after those writes
-    // too.
+    // Take the expected checksum now: the read below sees exactly the writes that were begun before this call.
     const isKnown = this.#isComplete || this.#sums.has(key)
     const sum = this.#sums.get(key)
     const value = await this.#store.get(key)
@@ -76,7 +78,7 @@ function isListed(key: string): boolean {
   return !key.includes('/') && key !== KEY
 }
 
-/** undefined: there is no table that can be read. */
+/** Reads the table of contents with the checksums of the other values. Undefined if it is missing or damaged. */
 async function readContents(store: Store): Promise<Contents | undefined> {
   try {
     return await readRecord<Contents>(store, KEY, FORMAT)
@@ -93,7 +95,7 @@ async function sumsOf(store: Store, keys: readonly string[]): Promise<Map<string
       const value = await store.get(key)
       if (value !== undefined) sums.set(key, crc32(value))
     } catch (error) {
-      // The error is thrown when this key is read.
+      // A damaged value is skipped here. The error is thrown again when a caller reads its key.
       if (!(error instanceof DamagedValueError)) throw error
     }
   }
