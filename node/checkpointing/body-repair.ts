@@ -30,7 +30,10 @@ export interface BodyRepairOptions extends CheckpointingBasics {
 interface Wanted {
   readonly sinceMs: number
   readonly waiters: (() => void)[]
-  /** The `asOf` of the verdict that no member has the entry. It is still asked for. */
+  /**
+   * Set once all members have answered that they lack the entry: the highest index that any of them had applied. The
+   * entry is still requested from peers.
+   */
   lostAsOf?: LogIndex
 }
 
@@ -84,12 +87,17 @@ export class BodyRepair {
     this.#start()
   }
 
-  /** Called when a peer can be reached again: it may have what the others lack. */
+  /**
+   * Called when a peer can be reached again. Retries the fetch at once, because that peer may have the missing entries.
+   */
   peerUp(): void {
     this.#wake?.()
   }
 
-  /** Stops fetching bodies that no message refers to any more. Their waiters are called, and repeat their lookup. */
+  /**
+   * Stops fetching the entries for which `isObsolete` is true, because no message refers to them any more. The
+   * callbacks that wait for them are called, so that they repeat their lookup.
+   */
   forget(isObsolete: (index: LogIndex) => boolean): void {
     for (const [index, { waiters }] of [...this.#wanted]) {
       if (!isObsolete(index)) continue

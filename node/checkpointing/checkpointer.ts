@@ -32,14 +32,14 @@ import { TrailingLog } from './trailing-log.ts'
 const TRAILING_BYTES = 16 * 1024 * 1024
 
 /**
- * Limit of the log above a mark that a peer installs: this many times what is kept for followers, and at least
- * PINNED_BYTES_MIN. A peer that takes longer restarts its install, and keeps the bodies that it has. So the disk use
- * stays bounded.
+ * While a peer installs a checkpoint, the log after that checkpoint is kept, up to this many times
+ * `trailingLogBytesMax` or PINNED_BYTES_MIN, whichever is more. That bounds the disk use. A slower peer restarts its
+ * install, and keeps the bodies that it has.
  */
 const PINNED_FACTOR_MAX = 4
 const PINNED_BYTES_MIN = 64 * 1024 * 1024
 
-/** How often to check whether the log is synced up to a mark, milliseconds. */
+/** How often a new checkpoint checks whether the log is synced up to its last entry, milliseconds. */
 const SYNC_POLL_MS = 10
 
 /**
@@ -61,12 +61,16 @@ const QUIET_MS = 60_000
 const LOW_SPACE_MS = 5_000
 
 /**
- * The inverse of the golden ratio. Few of its multiples are near a whole number, so the checkpoints of two nodes rarely
- * coincide, even after several crashes.
+ * Shifts the point at which each node makes its first checkpoint (see `firstShareOf`). It is the inverse of the golden
+ * ratio: few of its multiples are near a whole number, so the checkpoints of two nodes rarely coincide, even after
+ * several crashes.
  */
 const SHARE_OFFSET = 0.618
 
-/** The part of a `MachineCheckpoint` that is written. `references` is complete only after the last step. */
+/**
+ * A captured state of the machine: `steps` encodes it into chunks, and `references` lists the log entries that it
+ * refers to. That list is complete only after the last step.
+ */
 type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): References }
 
 export interface CheckpointerOptions extends CheckpointingBasics {
@@ -87,7 +91,10 @@ export interface CheckpointerOptions extends CheckpointingBasics {
     compact(throughIndex: LogIndex): void
   }
   readonly compact: (plan: CompactionPlan) => Promise<unknown>
-  /** The entries and the log that ongoing installs of peers need. */
+  /**
+   * What compaction must keep for installs, backups and replies in progress: single entries (`pinned`), and the whole
+   * log from the index `logFloor` on.
+   */
   readonly pins: { pinned(): References[]; logFloor(): LogIndex | undefined }
   /** How much log must be applied at least before the next checkpoint is due, bytes. */
   readonly checkpointBytes: number
@@ -104,7 +111,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
 
 /** The durable checkpoint, and the entries that it refers to. Both change together. */
 export interface DurableCheckpoint {
-  /** Undefined when there is none yet. */
+  /** The index, term and membership at which the checkpoint was made. Undefined if there is no checkpoint yet. */
   readonly mark: SnapshotMark | undefined
   readonly references: References
 }
@@ -112,14 +119,14 @@ export interface DurableCheckpoint {
 export interface CheckpointerStats {
   /** Checkpoints that this process has made. */
   readonly made: number
-  /** How long the last one took, milliseconds. */
+  /** How long the last checkpoint took to make, milliseconds. */
   readonly lastMs: number
 }
 
 /**
- * Returns the `firstShare` of a member. The shares of all members are evenly spaced, and no share is a multiple of the
- * spacing. After a crash or an install, a node counts its share from an existing checkpoint. A multiple of the spacing
- * would then put its next checkpoint at the same entry as the checkpoint of another node.
+ * Returns the fraction of the checkpoint interval after which this member makes its first checkpoint, so that the
+ * members do not all make theirs at once. The fractions are evenly spaced, but none is a multiple of the spacing: after
+ * a crash or an install a node counts from an existing checkpoint, and would then coincide with another node.
  */
 export function firstShareOf(id: string, members: readonly string[]): number {
   return (members.filter((member) => member < id).length + SHARE_OFFSET) / members.length
@@ -134,12 +141,15 @@ export class Checkpointer {
   /** Log bytes applied since the mark of the last checkpoint. */
   #bytes = 0
   #dueBytes: number
-  /** Whether the last checkpoint was triggered by log growth. The node then stays staggered against the others. */
+  /**
+   * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not
+   * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
+   */
   #isBusy = false
   /** The current checkpoint is damaged, so even one at the same index is better. */
   #isDamaged = false
   #running: Promise<void> | undefined
-  /** A pending compaction. `keepsLog`: it does not shorten the log. */
+  /** The compaction that is waiting to run, if any. With `keepsLog` it frees space without dropping more of the log. */
   #uncompacted: { readonly keepsLog: boolean } | undefined
   #isCompacting = false
   #isStopped = false
@@ -166,7 +176,10 @@ export class Checkpointer {
     return this.#stats
   }
 
-  /** Lags behind the store's current checkpoint, which becomes current in memory before it is durable. */
+  /**
+   * The newest checkpoint that is durable, with the entries that it refers to. It may lag behind the store's current
+   * checkpoint, which becomes current in memory first.
+   */
   get durable(): DurableCheckpoint {
     return this.#durable
   }
@@ -176,7 +189,10 @@ export class Checkpointer {
     return this.#durable.references
   }
 
-  /** Called for every applied entry, in order. This is a hot path, so it only counts. */
+  /**
+   * Counts an applied entry's bytes, and starts a checkpoint if one is due. Called for every entry, so it must be
+   * cheap.
+   */
   applied(index: LogIndex, bytes: number): void {
     this.#trailing.applied(index, bytes)
     this.#pinned.applied(index, bytes)
@@ -184,14 +200,17 @@ export class Checkpointer {
     if (this.#bytes >= this.#dueBytes) this.#start()
   }
 
-  /** Retention has removed segments. Their files stay until the next checkpoint, so their size counts like that of log. */
+  /**
+   * Counts the bytes of stream segments that retention has removed towards the next checkpoint, because only a
+   * checkpoint lets their files be deleted.
+   */
   freed(bytes: number): void {
     this.#bytes += bytes
   }
 
   /** Called once the node runs. Resumes the last compaction, which a stop or a crash may have interrupted. */
   start(): void {
-    // It is not known yet how much log there is, and which peers lack it.
+    // Do not shorten the log here, because it is not known yet how much of it the peers lack.
     if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
     this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
       // This timer may fire on all nodes at the same time. So a busy node waits until enough log has accumulated.
@@ -211,7 +230,10 @@ export class Checkpointer {
     else if (this.#durable.mark !== undefined) this.#compact({ keepsLog: false })
   }
 
-  /** Resolves when a durable checkpoint covers this entry, which must be applied. Rejects if checkpoints are held back. */
+  /**
+   * Resolves when a durable checkpoint covers the applied entry `index`, and makes one if necessary. Rejects if no
+   * checkpoint can be made because a stream could not be sealed.
+   */
   async reach(index: LogIndex): Promise<void> {
     while ((this.#durable.mark?.index ?? 0) < index && !this.#isStopped) {
       if (this.#options.segments.holdsBackCheckpoints) {
@@ -226,7 +248,10 @@ export class Checkpointer {
     }
   }
 
-  /** Checkpoints are no longer held back. One may have been abandoned, and the durable one may name removed files. */
+  /**
+   * Starts a checkpoint when a stalled seal of a stream no longer blocks checkpoints. One may have been abandoned
+   * meanwhile, and the durable one may refer to segment files that were removed.
+   */
   catchUp(): void {
     this.#start()
   }
@@ -265,7 +290,10 @@ export class Checkpointer {
     this.#stopPolling?.()
   }
 
-  /** Called when an installed checkpoint has become current. */
+  /**
+   * Called when a checkpoint from the leader has become the current one. Records it as durable, with the entries that
+   * it refers to, and restarts the count towards the next checkpoint.
+   */
   adopt(references: References): void {
     this.#durable = { mark: this.#options.checkpoints.current!.mark, references }
     this.#isDamaged = false
@@ -275,7 +303,8 @@ export class Checkpointer {
   }
 
   /**
-   * Called when the adopted checkpoint is active and the log begins after it. Nothing else of the old log is needed.
+   * Called when the leader's checkpoint has replaced the machine's state and the log begins after it. Starts a
+   * compaction, which drops all old entries that the checkpoint does not refer to.
    */
   installed(): void {
     this.#trailing.clear()
@@ -318,8 +347,8 @@ export class Checkpointer {
   }
 
   /**
-   * Resolves in a later event-loop turn. While a batch of entries is applied, the machine and the driver may be one
-   * entry apart.
+   * Resolves in a later event-loop turn. A checkpoint waits for this before it starts, because while a batch of entries
+   * is applied, the machine and the Raft driver may be one entry apart.
    */
   #turn(): Promise<void> {
     return nextTurn(this.#options.clock)
@@ -354,7 +383,10 @@ export class Checkpointer {
     this.#compact({ keepsLog: false })
   }
 
-  /** Returns undefined when an install, a stop or a failed seal interrupts the writing. Nothing is left of it then. */
+  /**
+   * Writes the captured state to the store, and makes it the current checkpoint once the log and the stream segments
+   * are synced. If an install, a stop or a failed seal interrupts this, it deletes what it wrote and returns undefined.
+   */
   async #write(
     mark: SnapshotMark,
     captured: CapturedState,
@@ -369,7 +401,7 @@ export class Checkpointer {
       await this.#turn()
       slice.begin()
     }
-    // Invariants 2 and 4.
+    // Wait until the log and the stream segments are synced up to the checkpoint (invariants 2 and 4).
     while (this.#mayWrite && (this.#options.driver.status().persistedIndex < mark.index || !isSealed())) {
       await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve))
     }
@@ -410,8 +442,8 @@ export class Checkpointer {
         firstIndex,
         checkpointIndex: mark.index,
         live,
-        // An install may have ended since. Its entries are not pinned any more, and the old checkpoint does not refer
-        // to them.
+        // An install may have completed since this plan was made. Only the new durable checkpoint refers to its entries
+        // then, so keep those too.
         pinned: () =>
           this.#durable.references === live ? pins.pinned() : [this.#durable.references, ...pins.pinned()],
         cutter: entryCutter,
@@ -421,7 +453,10 @@ export class Checkpointer {
     }
   }
 
-  /** Where the log begins from now on (invariant 3). */
+  /**
+   * Returns the index at which the log is to begin after compaction. Within size limits, it keeps the entries that
+   * lagging followers and peers that install a checkpoint still need (invariant 3).
+   */
   #firstIndex(mark: SnapshotMark): LogIndex {
     const { driver, pins, trailingLogBytesMax } = this.#options
     const { appliedIndex, firstIndex, peers, persistedIndex } = driver.status()

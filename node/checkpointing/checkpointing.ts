@@ -61,7 +61,7 @@ export interface CheckpointingStatus {
   /** Checkpoints that this process has made, and that it has installed. */
   readonly made: number
   readonly installed: number
-  /** Index of the mark that is being installed. */
+  /** The log index of the leader's checkpoint that this node is installing, if any. */
   readonly installing: LogIndex | undefined
   /** Peers that are pulling this node's checkpoint. */
   readonly givingTo: readonly string[]
@@ -80,7 +80,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   readonly #checkpointer: Checkpointer
   readonly #installer: Installer
   readonly #repair: BodyRepair
-  /** Returns the entries that backups need. */
+  /** Returns the entries that running backups and Redis replies need, which compaction must keep. */
   #pinnedByReaders: () => readonly References[] = () => []
 
   constructor(options: CheckpointingOptions) {
@@ -136,7 +136,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       peers,
       lost: {
         find: ({ from, mark }, ...query) => {
-          // The leader may have joined after the mark.
+          // Ask the leader too: it may have joined after the checkpoint was made, and then is not in its membership.
           const members = otherMembers(decodeMembership(mark.membership.data), options.own)
           return findLost(this.client, [...new Set([from.id, ...members])], ...query)
         },
@@ -154,7 +154,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     }
   }
 
-  /** Makes compactions keep the entries that `pinned` returns, too. */
+  /**
+   * Registers a function that returns further entries for compaction to keep, such as those that a backup is reading.
+   */
   keepForReaders(pinned: () => readonly References[]): void {
     this.#pinnedByReaders = pinned
   }
@@ -165,7 +167,10 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     return findLost(this.client, otherMembers(driver.status().membership, own), missing, references, signal)
   }
 
-  /** The segments that the durable checkpoint and the pinned ones name. */
+  /**
+   * Returns the stream segments that are still needed: by the durable checkpoint, by a checkpoint that a peer or this
+   * node is installing, by a backup, or by a Redis reply.
+   */
   pinnedSegments(): StreamSegment[] {
     return [this.#checkpointer.references, ...this.#pinned()].flatMap(({ segments = [] }) => segments)
   }
@@ -181,7 +186,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#repairMissing().catch(this.#options.onFatal)
   }
 
-  /** Called for every applied entry, in order. */
+  /** Counts an applied entry of this size towards the next checkpoint. Called for every entry, in order. */
   applied(index: LogIndex, bytes: number): void {
     this.#checkpointer.freed(this.#options.segments.takeFreedBytes())
     this.#checkpointer.applied(index, bytes)
@@ -209,12 +214,12 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     if (!this.#isObsolete(index)) this.#repair.want(index)
   }
 
-  /** Called when a peer can be reached (again). */
+  /** Called when a peer can be reached (again), so that missing message bodies are requested again at once. */
   onRoute(): void {
     this.#repair.peerUp()
   }
 
-  /** The mark that is being installed. */
+  /** The index, term and membership of the leader's checkpoint that this node is installing, if any. */
   get installing(): SnapshotMark | undefined {
     return this.#installer.inProgress
   }
@@ -232,12 +237,15 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     }
   }
 
-  /** Called while the disk is nearly full. */
+  /** Called while the disk is nearly full. Frees space with an early checkpoint or a compaction. */
   reclaimSpace(): void {
     this.#checkpointer.reclaimSpace()
   }
 
-  /** For a graceful stop, while the node still runs. */
+  /**
+   * Prepares a graceful stop while the node still runs: aborts any install, and makes a last checkpoint if that is
+   * quick.
+   */
   async finish(): Promise<void> {
     await this.#installer.stop()
     await this.#checkpointer.finish()
@@ -254,14 +262,18 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   async #repairMissing(): Promise<void> {
     const { driver, log, logger } = this.#options
     const missing = await log.missing(this.#checkpointer.references, driver.status().commitIndex)
-    // Another checkpoint may have replaced it meanwhile.
+    // A newer checkpoint may have been made during the lookup, and may no longer refer to some of these entries.
     const wanted = missing.filter((index) => !this.#isObsolete(index))
     if (wanted.length === 0) return
     logger.error('bodies of messages are missing or damaged', { entries: wanted.length })
     for (const index of wanted) this.#repair.want(index)
   }
 
-  /** A node that installs a checkpoint gets the entries before it only from other members, as the asking node does. */
+  /**
+   * Returns those of the entries that this node cannot supply to a peer: applied entries that it needs but has lost,
+   * and, while it installs a checkpoint, missing entries that it has not applied. It will not get those through the
+   * log.
+   */
   async #lacking(indexes: readonly LogIndex[]): Promise<LogIndex[]> {
     const { driver, log } = this.#options
     const { appliedIndex } = driver.status()
@@ -277,8 +289,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Entries that a compaction must keep besides the live ones: those that peers install from here, those that backups
-   * and replies need, and those that this node installs.
+   * Returns the entries that a compaction must keep besides those of the durable checkpoint: those of checkpoints that
+   * a peer or this node is installing, and those that backups and Redis replies need.
    */
   #pinned(): References[] {
     const { staged } = this.#installer
@@ -286,7 +298,10 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     return staged === undefined ? given : [...given, staged]
   }
 
-  /** Tries to get an entry that is not held here. */
+  /**
+   * Fetches an entry that a delivery needs and this node lacks. Calls `done(true)` when the read is worth repeating, or
+   * `done(false)` at once if the entry is no longer needed or there is no other node.
+   */
   #recover(index: LogIndex, done: (isHeld: boolean) => void): void {
     if (this.#isObsolete(index)) return done(false)
     if (!this.#options.isAlone()) return this.#repair.want(index, () => done(true))

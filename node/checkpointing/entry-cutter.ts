@@ -8,8 +8,9 @@ import { compactEntry, LiveMessages, normalizeRuns, type Range } from '../machin
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
- * Returns undefined if some checkpoint does not list its messages. This is so until a node makes the first checkpoint
- * of its own after a start or an install, and with machine version 3.
+ * Returns the object with which a compaction removes unneeded messages from retained entries. Returns undefined if a
+ * checkpoint in use lists only entries and not single messages. That is so with machine version 3, and until a node
+ * makes its own first checkpoint after a start or an install.
  */
 export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefined {
   const all: LiveMessages[] = []
@@ -24,7 +25,7 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
   return {
     needed(index) {
       const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, run) => sum + run[1], 0)
-      // 0: the entry was compacted after these checkpoints were made.
+      // A count of 0 means that these checkpoints do not list the entry, because it was retained later. Keep it whole.
       return needed === 0 ? undefined : needed
     },
     cut(entry) {

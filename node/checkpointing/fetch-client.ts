@@ -29,8 +29,8 @@ export class FetchClient {
   readonly #options: FetchClientOptions
   readonly #open = new Map<number, PendingQuery>()
   /**
-   * Starts at a random value, so that an answer to an earlier process of this node is not mistaken for an answer to
-   * this one (trap 10).
+   * The id of the last request. It starts at a random value, so that an answer to an earlier process of this node is
+   * not mistaken for an answer to this one (trap 10).
    */
   #lastId: number
 
@@ -40,8 +40,9 @@ export class FetchClient {
   }
 
   /**
-   * Undefined when `signal` is aborted, or when `triesMax` attempts in a row got no answer. While the peer answers
-   * other queries, this answer may wait behind them: large bodies take long on a slow link.
+   * Sends the query to the peer, repeatedly, and resolves with the answer. Resolves with undefined when `signal` is
+   * aborted, or after `triesMax` attempts during which the peer answered nothing. Answers to other queries reset that
+   * count, because this answer may be queued behind large bodies on a slow link.
    */
   request(
     peer: string,

@@ -16,7 +16,7 @@ import { DamagedCheckpointError } from '../storage/errors.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
-/** How long a pin outlives the last query of its peer, milliseconds. */
+/** How long a checkpoint that a peer is fetching is kept after that peer's last query, milliseconds. */
 export const PIN_MS = 15_000
 
 /** Queries of one peer that are answered at a time. */
@@ -46,7 +46,7 @@ interface Pin {
 
 export class InstallSource {
   readonly #options: InstallSourceOptions
-  /** By peer. */
+  /** The checkpoint that each peer is fetching, by peer id. It is kept even if a newer checkpoint replaces it. */
   readonly #pins = new Map<string, Pin>()
   /** Queries in progress, by peer. */
   readonly #serving = new Map<string, number>()
@@ -56,13 +56,14 @@ export class InstallSource {
     this.#options = options
   }
 
-  /** Entries that a compaction must keep besides the live ones. */
+  /** Returns the entries that the checkpoints being fetched by peers refer to. A compaction must keep them. */
   pinned(): References[] {
     return [...new Set([...this.#pins.values()].map(({ references }) => references))]
   }
 
   /**
-   * The log must not begin above this index. Otherwise the peers that install now could not continue from their marks.
+   * Returns the index from which the log must be kept, so that peers can continue from the checkpoints that they are
+   * fetching. Undefined if no peer is fetching one.
    */
   logFloor(): LogIndex | undefined {
     const marks = [...this.#pins.values()].map(({ info }) => info.mark.index + 1)
@@ -122,7 +123,10 @@ export class InstallSource {
     }
   }
 
-  /** The peer's pin on that checkpoint. It is made now if the checkpoint is the current one. */
+  /**
+   * Keeps the checkpoint at index `mark` readable for the peer `from`, or renews that reservation. Returns undefined if
+   * the checkpoint is neither reserved for that peer already nor the current one.
+   */
   #pin(from: string, mark: LogIndex): Pin | undefined {
     const { checkpoints, clock, references } = this.#options
     const held = this.#pins.get(from)
@@ -159,7 +163,7 @@ export class InstallSource {
     let bytes = 0
     let covered = 0
     while (covered < indexes.length) {
-      // An index without a neighbour is read alone, because old messages lie far apart.
+      // Read ahead only if the next index is wanted too, because the entries of old messages lie far apart on disk.
       const isRun = indexes[covered + 1] === indexes[covered]! + 1
       const read = await this.#read(indexes[covered]!, isRun ? FETCH_BYTES_MAX - bytes : 1)
       // No entry from here on is held.

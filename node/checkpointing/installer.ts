@@ -34,7 +34,7 @@ export interface StagedState {
 }
 
 export interface StateReader {
-  /** Throws when the bytes are not part of a checkpoint. */
+  /** Decodes the next chunk of a checkpoint. Throws if the bytes are not part of a checkpoint. */
   push(chunk: Uint8Array): void
   finish(): StagedState
 }
@@ -53,7 +53,10 @@ export interface InstallerOptions extends CheckpointingBasics {
   readonly read: () => StateReader
   /** Peers that may have bodies that the leader lacks. */
   readonly peers: () => readonly string[]
-  /** The install goes on without entries of streams that no member has, and reports them when it is complete. */
+  /**
+   * Finds the entries with stream messages that no member has. The install completes without these entries, and then
+   * reports them.
+   */
   readonly lost?: {
     find(
       offer: InstallOffer,
@@ -68,7 +71,7 @@ export interface InstallerOptions extends CheckpointingBasics {
 interface Install {
   readonly offer: InstallOffer
   readonly controller: AbortController
-  /** The newest mark that the same leader has offered since. */
+  /** The index of the newest checkpoint that the same leader has offered since this install began. */
   newestIndex: number
   lost?: ReadonlySet<LogIndex>
 }
@@ -78,7 +81,7 @@ export class Installer {
   #current: Install | undefined
   /** Settles when the last install has released its resources. */
   #done: Promise<void> = Promise.resolve()
-  /** The mark of a checkpoint that could not be fetched, and when it is worth another try. */
+  /** The index of a checkpoint that could not be fetched or read, and the time until which offers of it are ignored. */
   #refused: { readonly index: number; readonly untilMs: number } | undefined
   #staged: References | undefined
   #installed = 0
@@ -88,7 +91,7 @@ export class Installer {
     this.#options = options
   }
 
-  /** The mark that is being installed. */
+  /** The index, term and membership of the leader's checkpoint that is being installed, if any. */
   get inProgress(): SnapshotMark | undefined {
     return this.#current?.offer.mark
   }
@@ -107,8 +110,8 @@ export class Installer {
   }
 
   /**
-   * Handles an offer of the leader, which has nothing else for this node and repeats the offer until it is installed.
-   * One install runs at a time: that of the leader's first offer.
+   * Starts to install the checkpoint that the leader offers. The leader repeats its offer until then. While an install
+   * runs, further offers of the same leader are only noted, and an offer of another leader aborts it.
    */
   offer(offer: InstallOffer): void {
     if (this.#stopped) return
@@ -130,12 +133,12 @@ export class Installer {
       })
   }
 
-  /** Called when the leader has changed. An offer of any other node is void then. Bodies that were fetched stay. */
+  /** Called when the leader has changed. Aborts an install from any other node, but keeps the bodies fetched so far. */
   leaderChanged(leader: string | undefined): void {
     if (this.#current?.offer.from.id !== leader) this.#current?.controller.abort()
   }
 
-  /** Resolves when nothing is being written any more. */
+  /** Aborts the current install and ignores further offers. Resolves when nothing is being written any more. */
   stop(): Promise<void> {
     this.#stopped = true
     this.#current?.controller.abort()
@@ -158,8 +161,8 @@ export class Installer {
         logger.info('checkpoint install aborted', { from: from.id, index: mark.index })
         return
       }
-      // Waits until the log has persisted this node's current term: the mark must not be durable before the term in
-      // which it was committed.
+      // An empty write waits until the log has persisted this node's current term. The checkpoint must not be durable
+      // before the term in which its last entry was committed.
       await entries.retain([])
       await writer.commit()
       checkpointer.adopt(staged.references)
@@ -220,8 +223,8 @@ export class Installer {
   }
 
   /**
-   * Returns undefined when the bytes do not decode: another version wrote them, or they were damaged in transit. This
-   * node cannot use the checkpoint, but keeps running.
+   * Runs `read`, a step of decoding the leader's checkpoint. Returns undefined if the bytes do not decode, because
+   * another version wrote them or they were damaged in transit. The node then keeps running without that checkpoint.
    */
   #tryRead<T>(offer: InstallOffer, read: () => T): T | undefined {
     try {
@@ -239,9 +242,9 @@ export class Installer {
   }
 
   /**
-   * Fetches pages until all are here or the install is aborted. This may take longer than the leader keeps its log. The
-   * next install then has only the newer pages to fetch. A member that does not answer may have been removed since, which
-   * only a newer checkpoint tells.
+   * Fetches the missing pages of the checkpoint's stream segments, and returns whether that succeeded. After a failed
+   * round it gives up if the leader offers a newer checkpoint, because a member that does not answer may have been
+   * removed since. Fetched pages stay, so the next install needs only the newer ones.
    */
   async #fetchSegments(install: Install, { segments = [] }: References): Promise<boolean> {
     const { offer, controller } = install
@@ -254,8 +257,9 @@ export class Installer {
   }
 
   /**
-   * Fetches bodies until all are here or lost, or the install is aborted. Another peer may hold a body that the leader has lost.
-   * If no node holds it, a newer checkpoint may not refer to it any more.
+   * Fetches the entries that the checkpoint refers to, first from the leader and then from other peers. Returns true
+   * once all are here or known to be lost. It gives up if it makes no progress and the leader offers a newer
+   * checkpoint, which may no longer refer to the missing entries.
    */
   async #fetchBodies(install: Install, references: References): Promise<boolean> {
     const { offer, controller } = install

@@ -12,7 +12,10 @@ const TRIES_MAX = 2
 
 export interface LostEntries {
   readonly indexes: ReadonlySet<LogIndex>
-  /** The highest applied index of the members. Up to this entry, one of them may have sealed the messages. */
+  /**
+   * The highest applied index among the members that answered. A member may have dropped an entry because a log entry
+   * up to this index sealed its messages into a stream segment.
+   */
   readonly asOf: LogIndex
 }
 
@@ -23,7 +26,10 @@ export function otherMembers(membership: Membership | undefined, own: string): s
   return [...ids].filter((id) => id !== own)
 }
 
-/** `missing`: entries of the checkpoint with these references that this node does not hold, in ascending order. */
+/**
+ * Asks the other members about the entries in `missing` (ascending), which a checkpoint refers to and this node lacks.
+ * Returns those with messages of streams that every other member lacks too.
+ */
 export async function findLost(
   client: Pick<FetchClient, 'request'>,
   others: readonly string[],

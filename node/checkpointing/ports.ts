@@ -15,27 +15,42 @@ export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'retain'>
 /** Where the bodies of a checkpoint's messages are: in these entries, and in the segments of its streams. */
 export type References = LiveEntries & {
   readonly segments?: readonly StreamSegment[]
-  /** Those of the entries that have messages of streams or stores. */
+  /** The subset of the referenced entries that contain messages of streams or stores. */
   readonly ofStreams?: Pick<LiveEntries, 'has'>
 }
 
-/** `Segments`: the segment files of streams. */
+/** What checkpointing needs from the segment files of streams. `StreamSegments` implements it. */
 export interface SegmentKeeper {
-  /** Keeps the segments of the machine's present state until `release`. `isWritten`: all their pages are synced. */
+  /**
+   * Keeps the files of the stream segments in the machine's present state until `release` is called. `isWritten`
+   * returns whether all their pages are synced.
+   */
   hold(): { isWritten(): boolean; release(): void }
-  /** Whether a seal has gone wrong or waits for disk space, so that the log must keep its messages. */
+  /**
+   * Whether no checkpoint may be made, because a seal has failed or waits for disk space, so that its messages are
+   * still only in the log.
+   */
   readonly holdsBackCheckpoints: boolean
   /** The number of segments with pages that this node has yet to get from another member. */
   readonly incomplete: number
-  /** An install of the checkpoint at this index begins. If space is short, the files that it does not name are removed. */
+  /**
+   * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, the files
+   * of other segments are removed.
+   */
   stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void>
-  /** Fetches the pages that this node lacks. Resolves with false if some are left that a member may still send. */
+  /**
+   * Fetches the pages of these stream segments that this node lacks. Resolves with false if pages are still missing
+   * that a member may yet send.
+   */
   fetch(segments: readonly StreamSegment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
-  /** An installed state has replaced that of the machine. */
+  /** Called when the state from the leader's checkpoint has replaced the machine's state. */
   restored(): void
-  /** Another checkpoint is durable, so files may be unused. */
+  /** Called when a new checkpoint is durable, so that segment files which are no longer needed can be deleted. */
   checkpointed(): void
-  /** The size of the segments that have left the state since the last call. Called for every entry. */
+  /**
+   * Returns the bytes of the stream segments that were removed from the machine's state since the last call. Called for
+   * every applied entry.
+   */
   takeFreedBytes(): number
   answer(query: PagesQuery): Promise<FetchAnswer>
 }

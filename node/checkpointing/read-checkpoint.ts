@@ -5,8 +5,8 @@ import type { RecoveredState } from '../replica/replica.ts'
 import type { CheckpointStore } from './ports.ts'
 
 /**
- * Undefined when there is no checkpoint. Throws DamagedCheckpointError, or CheckpointFormatError when another version
- * wrote the checkpoint.
+ * Reads the machine's state from the current checkpoint, or returns undefined if there is none. Throws
+ * DamagedCheckpointError, or CheckpointFormatError when another version wrote the checkpoint.
  */
 export async function readCheckpoint(
   checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,

@@ -6,7 +6,10 @@
  */
 import type { LogIndex } from '../../raft/index.ts'
 
-/** Twice as many samples as are needed to find `bytesMax` to a sixty-fourth. */
+/**
+ * The most samples of (log index, bytes applied) that are kept. They are `bytesMax` / 64 apart, and so cover twice
+ * `bytesMax` of log.
+ */
 const SAMPLES_MAX = 128
 
 export class TrailingLog {
@@ -15,7 +18,7 @@ export class TrailingLog {
   #samples: { readonly index: LogIndex; readonly before: number }[] = []
   #total = 0
 
-  /** `bytesMax`: the largest argument of `startOf`. */
+  /** `bytesMax` is the size of the longest log suffix that `startOf` will be asked about. */
   constructor(bytesMax: number) {
     this.#sampleBytes = Math.max(1, Math.floor((2 * bytesMax) / SAMPLES_MAX))
   }
@@ -37,7 +40,10 @@ export class TrailingLog {
     this.#samples = []
   }
 
-  /** An index from which on at most `bytesMax` of entries follow; undefined when no known index is that near. */
+  /**
+   * Returns the oldest sampled log index from which on the applied entries total at most `bytesMax`, or undefined if
+   * there is no such sample.
+   */
   startOf(bytesMax: number): LogIndex | undefined {
     return this.#samples.find(({ before }) => this.#total - before <= bytesMax)?.index
   }
