@@ -8,8 +8,8 @@ export interface PeerDirectory {
 }
 
 /**
- * Returns the reason, for operators, or undefined if the voters with their data may still be a majority.
- * `directoriesOf` returns the directories on the open links to another node.
+ * Returns a message for operators if so many voters have come back without their data that no leader can be elected;
+ * otherwise undefined. `directoriesOf` returns the data directories that a node has named on its open links.
  */
 export function lostMajority(
   membership: Membership | undefined,

@@ -43,7 +43,9 @@ export interface MachineUpgradeOptions {
     status(): Pick<RaftStatus, 'role' | 'established'>
     changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
   }
-  /** The identities at the other ends of the links to that node. */
+  /**
+   * Returns the identities, including machine versions, that the node `id` sent in the handshakes of its open links.
+   */
   readonly identities: (id: string) => readonly PeerIdentity[]
 }
 

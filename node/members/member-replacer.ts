@@ -35,8 +35,8 @@ import type { Replacement } from '../peers/replaced-codec.ts'
 const POLL_MS = 500
 
 /**
- * Consecutive polls at which an incarnation must be seen before it replaces another. Two processes with one id must not
- * cause a replacement.
+ * A member's new data directory must be seen at this many consecutive polls before the leader adds it to replace the
+ * old one. So two processes with the same id do not cause a replacement.
  */
 const POLLS_MIN = 3
 
@@ -63,8 +63,8 @@ export interface MemberReplacerOptions {
 }
 
 /**
- * The directory that has replaced this one; undefined if this one was never a member of that membership, or still is
- * one.
+ * Returns the member whose data directory has replaced that of the given peer. Undefined if the peer's directory never
+ * joined the cluster, is still in `membership`, or if no member has its id.
  */
 export function successorOf({ node, incarnation, joined }: PeerIdentity, membership: Membership): Member | undefined {
   const listed = membersOf(membership).filter(({ id }) => id === node)
@@ -84,9 +84,14 @@ function membersOf(membership: Membership | undefined): readonly Member[] {
 
 export class MemberReplacer implements MemberRegister {
   readonly #options: MemberReplacerOptions
-  /** How often in a row each unlisted incarnation was seen, by id. */
+  /**
+   * By node id: a connected data directory that is not in the membership, and at how many polls in a row it was seen.
+   */
   readonly #seen = new Map<string, { readonly incarnation: string; polls: number }>()
-  /** By node id: the last logged boot of a replaced data directory. */
+  /**
+   * By node id: the boot id of the last process that was logged for running on a replaced data directory. So each start
+   * of such a node is logged only once.
+   */
   readonly #loggedBoots = new Map<string, number>()
   #unaddressed: readonly string[] = []
   #end: (() => void) | undefined
@@ -131,7 +136,10 @@ export class MemberReplacer implements MemberRegister {
     else logger.info('replacing a member that has a new data directory', { change: change.type, index: done.index })
   }
 
-  /** Adds a learner for a member that is connected with a fresh directory, which is not listed. */
+  /**
+   * Returns the change that adds a learner for a member that has come back with a new, empty data directory, if there
+   * is such a member.
+   */
   #addition(listed: readonly Member[]): MembershipChange | undefined {
     for (const id of new Set(listed.map((member) => member.id))) {
       const peer = this.#peer(id)
@@ -167,7 +175,10 @@ export class MemberReplacer implements MemberRegister {
     return id === own ? undefined : mesh.identities(id)[0]
   }
 
-  /** Sent at every poll, because a notice may be lost. */
+  /**
+   * Tells each connected node whose data directory was replaced that it must stop. The notice is sent at every poll,
+   * because it may be lost.
+   */
   #notifyReplaced(): void {
     const { applied, mesh, own } = this.#options
     for (const id of new Set(membersOf(applied.membership).map((member) => member.id))) {

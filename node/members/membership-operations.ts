@@ -53,10 +53,10 @@ export interface MembershipOperationsOptions {
   }
   /** The newest membership that is applied here. */
   readonly applied: () => Membership | undefined
-  /** The identity at the other end of the open link to that node. */
+  /** Returns the identity that the node `id` sent in its handshake, or undefined if no link to it is open. */
   readonly peer: (id: string) => PeerIdentity | undefined
   readonly upgrade: Pick<MachineUpgrade, 'status'>
-  /** The number of segments with pages that this member has yet to get from another one. */
+  /** Resolves with the number of stream segments in which the member `id` lacks pages that it has yet to fetch. */
   readonly incompleteOn: (id: string) => Promise<number>
 }
 
@@ -68,8 +68,8 @@ export class MembershipOperations {
   }
 
   /**
-   * Rejects with MeshError: NotFound, Precondition, Timeout (nothing was done), NoQuorum (the change may still be
-   * committed).
+   * Runs an operator's membership command if this node leads, and otherwise returns the leader's id. Rejects with
+   * MeshError: NotFound, Precondition, Timeout (nothing was done), NoQuorum (the change may still be committed).
    */
   async run(operation: MembershipOperation): Promise<OperationAnswer> {
     const { clock, driver } = this.#options
@@ -136,12 +136,15 @@ export class MembershipOperations {
       )
     }
     const change = { type: 'addLearner', member: { id, incarnation: directory.incarnation } } as const
-    // An earlier call that timed out may have done the first half.
+    // An earlier call that timed out may have added the learner already, so that only the promotion is left.
     if (promote && isDone(change, this.#options.applied())) return
     await this.#change(change, deadlineMs)
   }
 
-  /** Pages that all members are known to lack do not count, since a removal cannot make that worse. */
+  /**
+   * Throws if another member lacks pages of stream segments, because the member `id`, which is to be removed, may have
+   * the only copy. Pages that all members are known to lack do not count, since a removal cannot make that worse.
+   */
   async #requirePagesWithout(id: string): Promise<void> {
     const { applied, incompleteOn } = this.#options
     const { voters = [], learners = [] } = applied() ?? {}
@@ -157,7 +160,10 @@ export class MembershipOperations {
     )
   }
 
-  /** `check` throws if the change must not begin now. It is called before each attempt. */
+  /**
+   * Proposes the membership change, retries temporary rejections until the deadline, and waits for the commit. `check`
+   * is called before each attempt, and throws if the change must not begin.
+   */
   async #change(change: MembershipChange, deadlineMs: number, check: () => void = () => {}): Promise<void> {
     const id = change.type === 'addLearner' ? change.member.id : 'id' in change ? change.id : ''
     for (;;) {
