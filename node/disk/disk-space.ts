@@ -26,7 +26,10 @@ const NEAR = 4
  * small batches do not fill their sectors, the store has a log and tables, and other nodes may share the disk.
  */
 const COST_MAX = 8
-/** The same for one large message, which may need a file of its own beside the next one. */
+/**
+ * The disk space that one byte of a large message may consume, because such a message may need a segment file of its
+ * own in addition to the next regular one.
+ */
 const LARGE_COST = 2
 /**
  * The disk is polled early when this fraction of the space above the reserve may be used, so that the result arrives
@@ -37,7 +40,7 @@ const POLL_SHARE = 1 / 8
 export interface DiskSpaceOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** 0: the disk never counts as full. */
+  /** Returns the free space below which the disk counts as full. With 0 it never counts as full. */
   readonly reserveBytes: () => number
   readonly freeBytes: () => Promise<number>
   /** Bytes that this node has written so far. Never decreases. Called for each publish, so it must be cheap. */
@@ -67,7 +70,10 @@ export class DiskSpace {
     return this.isFullFor(0)
   }
 
-  /** Whether the disk is full after one more write of this size, and with `copyBytes` more in segments. */
+  /**
+   * Whether the free space may fall below the reserve if `bytes` more are written to the log, and `copyBytes` more to
+   * stream segments.
+   */
   isFullFor(bytes: number, copyBytes = 0): boolean {
     if (this.#isFull || this.#freeBytes === undefined) return this.#isFull
     const reserveBytes = this.#options.reserveBytes()
@@ -78,18 +84,21 @@ export class DiskSpace {
     return cost > left
   }
 
-  /** Whether so much is free, regardless of the reserve. True where the system does not report free space. */
+  /** Whether the disk has `bytes` free, regardless of the reserve. True where the system does not report free space. */
   async has(bytes: number): Promise<boolean> {
     if (this.#freeBytes !== undefined && this.#freeBytes - this.#usedSincePoll >= bytes) return true
     return (await this.#options.freeBytes().catch(() => bytes)) >= bytes
   }
 
-  /** An upper bound. */
+  /** An upper bound for the disk space that this node has used since the free space was last polled. */
   get #usedSincePoll(): number {
     return COST_MAX * (this.#options.writtenBytes() - this.#writtenBefore)
   }
 
-  /** Undefined until the first poll is done, and where the system does not report free space. */
+  /**
+   * The free bytes on the disk at the last poll. Undefined before the first poll, and where the system does not report
+   * free space.
+   */
   get freeBytes(): number | undefined {
     return this.#freeBytes
   }

@@ -16,13 +16,18 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly clock: Clock
   readonly config: NodeConfig
   readonly freeBytes: () => Promise<number>
-  /** See DiskSpace. */
+  /** Returns the bytes that this node has written to disk so far, to estimate the free space between two polls. */
   readonly writtenBytes: () => number
   /** Size of the current checkpoint, if there is one. */
   readonly checkpointBytes: () => number | undefined
-  /** Messages of streams that are still to be written to segments. */
+  /**
+   * Returns the bytes of stream messages that are still to be written to segments. The disk reserve grows by this much.
+   */
   readonly unsealedBytes: () => number
-  /** Whether they wait for disk space. A quota may cause that while the disk reports free space. */
+  /**
+   * Whether the writing of stream segments waits for disk space. A quota may cause that while the disk reports free
+   * space.
+   */
   readonly isSealerStalled: () => boolean
   /** Called at each poll that finds this node's disk nearly full. */
   readonly onFull: () => void
@@ -61,16 +66,16 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Whether there is no space for one more publish of this size, and for `copyBytes` in segments. Called for each publish,
-   * so it must be cheap.
+   * Whether this node's disk has no space for a publish of `bytes` and for `copyBytes` in stream segments, or too many
+   * peers are short of space. Called for each publish, so it must be cheap.
    */
   isShortFor(bytes: number, copyBytes = 0): boolean {
     return this.disk.isFullFor(bytes, copyBytes) || this.peers.isShort || this.#options.isSealerStalled()
   }
 
   /**
-   * Whether segments may grow by `bytes`. They leave the space that the node needs to run. Half of it is enough if all
-   * waiting seals (`allBytes`) fit, since the next checkpoint then frees log.
+   * Whether stream segments may grow by `bytes` and still leave the disk space that the node needs to run. Half of that
+   * space is enough if all waiting seals (`allBytes`) fit, since the next checkpoint then frees log.
    */
   async fitsInSegments(bytes: number, allBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     if (this.#options.config.diskReserveBytes === 0) return true
@@ -86,7 +91,10 @@ export class FreeSpace implements SpaceInbox {
     for (const note of notes) if (note.type === 'disk') this.peers.onReport(from, note.isFull)
   }
 
-  /** There is a new route to the peer. The last note that it received on the previous route may be stale. */
+  /**
+   * Called when the link to a peer has changed. Sends this node's disk state again, because the last report may have
+   * been lost with the previous link.
+   */
   onRoute(peer: string): void {
     this.#notify(peer, this.disk.isFull)
   }

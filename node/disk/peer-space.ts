@@ -15,7 +15,7 @@ const REPORT_TTL_MS = 3_000
 
 export interface PeerSpaceOptions {
   readonly clock: Clock
-  /** Undefined while it is not known yet. */
+  /** Returns the cluster's voters, or undefined while they are not known yet. */
   readonly electorate: () => Electorate<{ readonly id: NodeId }> | undefined
 }
 

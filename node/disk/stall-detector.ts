@@ -19,7 +19,7 @@ const POLLS_MAX = 5
 export interface StallDetectorOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** Number of the write in progress; undefined when there is none. */
+  /** Returns a number that identifies the log write in progress, or undefined if there is none. */
   readonly pending: () => number | undefined
   /** Called when a stall is detected, and after every further POLLS_MAX polls while it lasts. */
   readonly onStall: () => void
