@@ -28,7 +28,7 @@ export class Dialer {
   #backoffMs = BACKOFF_MS_MIN
   /** When the latest link was made, monotonic milliseconds. */
   #linkedAtMs = 0
-  /** Set during a backoff. */
+  /** Cancels the timer for the next dial. It is set only while the dialer waits in a backoff. */
   #cancelTimer: (() => void) | undefined
   /** Since when there has been no link, monotonic milliseconds. */
   #failingSinceMs: number | undefined

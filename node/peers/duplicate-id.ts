@@ -30,7 +30,8 @@ export function isSameProcess(one: PeerIdentity, other: PeerIdentity): boolean {
 }
 
 /**
- * Whether the new process replaces the running one at once. If not, it does so only if the running one is unresponsive.
+ * Of two processes with the same node id, decides whether the newcomer replaces the connected one at once. If not, it
+ * does so only if the connected one is unresponsive.
  */
 export function hasPrecedence(newcomer: Candidate, running: Candidate): boolean {
   const priorities = [newcomer, running].map(({ listing }) => (listing === 'listed' ? 1 : 0))

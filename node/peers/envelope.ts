@@ -10,7 +10,10 @@ import { type ByteParts, lengthOfParts } from '../../wire/collections/byte-parts
 export const PEER_VERSION = 3
 const ENVELOPE_HEADER_BYTES = 12
 
-/** Never renumber: nodes of different versions talk to each other during a rolling upgrade. */
+/**
+ * The type codes of messages between nodes. Never renumber them: nodes of different versions talk to each other during
+ * a rolling upgrade.
+ */
 export const EnvelopeKind = {
   voteRequest: 1,
   voteResponse: 2,

@@ -21,10 +21,13 @@ export const FETCH_INDEXES_MAX = 1024
 /** The maximum number of bytes of bodies in one answer. A larger entry goes alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
-/** The maximum number of pages of a segment in one query, which have FETCH_BYTES_MAX. */
+/** The maximum number of pages of a stream segment in one query. Together they are FETCH_BYTES_MAX in size. */
 export const FETCH_PAGES_MAX = 64
 
-/** Pages of the segment file of this name, which the entry at `index` or earlier ones have sealed. Since machine version 5. */
+/**
+ * Requests `count` pages of the stream segment file `name`, from `page` on. Log entries up to `index` have sealed these
+ * pages. Since machine version 5.
+ */
 export interface PagesQuery {
   readonly what: 'pages'
   readonly name: string
@@ -39,16 +42,22 @@ export type FetchQuery =
   | { readonly what: 'incomplete' }
   /** Which of these committed entries the peer has lost too. In ascending order. Since machine version 5. */
   | { readonly what: 'lacks'; readonly indexes: readonly LogIndex[] }
-  /** Chunk `n` of the checkpoint whose mark has this index. */
+  /** Requests chunk `n` of the checkpoint that was made at log index `mark`. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }
-  /** These committed entries, in ascending order. */
+  /** Requests the committed log entries with these indexes, which are in ascending order. */
   | { readonly what: 'entries'; readonly indexes: readonly LogIndex[] }
 
 export type FetchAnswer =
   | { readonly what: 'incomplete'; readonly segments: number }
-  /** An entry is not listed if the peer holds it, may still get it with the log, or no longer needs it. */
+  /**
+   * Lists the queried entries that the peer has lost too. An entry is not listed if the peer holds it, may still get it
+   * with the log, or no longer needs it.
+   */
   | { readonly what: 'lacks'; readonly appliedIndex: LogIndex; readonly indexes: readonly LogIndex[] }
-  /** The bytes as the peer's file has them. `isFinal`: the peer will not write those that are not intact from its log. */
+  /**
+   * The requested pages of a stream segment as they are in the peer's file, intact or not. `isFinal` means that the
+   * peer will not write the bad ones from its log, so waiting for that is useless.
+   */
   | { readonly what: 'pages'; readonly isFinal: boolean; readonly bytes: Uint8Array }
   /** `chunks`: the number of chunks in the whole checkpoint. */
   | { readonly what: 'chunk'; readonly chunks: number; readonly bytes: Uint8Array }
@@ -79,7 +88,9 @@ export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
   return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, query.what, query.indexes])
 }
 
-/** Throws RangeError or a MessagePack error. */
+/**
+ * Decodes a peer's query for a chunk, entries or pages. Throws RangeError or a MessagePack error if it is malformed.
+ */
 export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
   const [id, what, ...rest] = list(decode(payload))
   switch (what) {
@@ -104,7 +115,7 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
   }
 }
 
-/** Returns the message in parts, which the link copies once. */
+/** Encodes the answer to a peer's query as a list of buffers, so that the bodies in it are not copied here. */
 export function encodeFetchResponse({ id, answer }: FetchResponse): Uint8Array[] {
   switch (answer.what) {
     case 'chunk':
@@ -132,7 +143,10 @@ function withHeader(header: readonly unknown[], bodies: readonly Uint8Array[]): 
   return [length, encoded, ...bodies]
 }
 
-/** The bytes of the result are views of the payload. Throws RangeError or a MessagePack error. */
+/**
+ * Decodes a peer's answer to a query. The bytes in the result are views of the payload. Throws RangeError or a
+ * MessagePack error if it is malformed.
+ */
 export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
   if (payload.length < 4) throw new RangeError('truncated fetch answer')
   const end = 4 + viewOf(payload).getUint32(0, true)

@@ -32,24 +32,32 @@ export interface PeerIdentity {
   readonly clusterId: string | undefined
   /** The directory was a member of its cluster once, and may still be one. */
   readonly joined: boolean
-  /** Absent when the release supports only the first version of the state machine. Not part of the proof. */
+  /**
+   * The node's versions of the state machine. Absent if its release supports only the first version. The handshake's
+   * HMAC does not cover this field.
+   */
   readonly machine?: MachineVersions | undefined
-  /** Where the process runs, for the log lines of other nodes. Not part of the proof. */
+  /** Where the process runs, for the log lines of other nodes. The handshake's HMAC does not cover this field. */
   readonly place?: string | undefined
-  /** The receiver's newest boot id in the sender's log. Not part of the proof. */
+  /**
+   * The receiver's newest boot id in the sender's log, by which the receiver detects that its data directory is an old
+   * copy. The handshake's HMAC does not cover this field.
+   */
   readonly knownBoot?: number | undefined
 }
 
 export interface HandshakeOptions {
   readonly cluster: string
   readonly secret: string
-  /** Read at each handshake, because the cluster id may become known while the node runs. */
+  /**
+   * This node's identity. It is read at each handshake, because the cluster id may become known while the node runs.
+   */
   readonly self: PeerIdentity
   /** The newest boot id of that node in this node's log. */
   readonly knownBootOf?: (node: string) => number | undefined
 }
 
-/** `place` is truncated to this length, because a path may be longer than a handshake frame. */
+/** The description of where a node runs (`place`) is cut to this length, so that it fits into a handshake frame. */
 const PLACE_LENGTH_MAX = 300
 
 /** This node's identity. The getters read the directory's current values, which may change while the node runs. */
@@ -80,7 +88,7 @@ export function isOfAnotherCluster(own: PeerIdentity, peer: PeerIdentity): boole
   return own.clusterId !== undefined && peer.clusterId !== undefined && own.clusterId !== peer.clusterId
 }
 
-/** The acceptor's side, in two steps. */
+/** The handshake of the node that accepts a connection: it sends a challenge, then verifies the answer and replies. */
 export class Acceptance {
   readonly #options: HandshakeOptions
   readonly #nonce = randomBytes(16).toString('hex')
@@ -124,7 +132,7 @@ export class Acceptance {
   }
 }
 
-/** The dialer's side, in two steps. */
+/** The handshake of the node that dials: it answers the challenge, then verifies the other node's reply. */
 export class Dialing {
   readonly #options: HandshakeOptions
   readonly #to: string
@@ -151,7 +159,9 @@ export class Dialing {
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
-  /** Returns the acceptor's identity. Throws an Error that says what is wrong. */
+  /**
+   * Verifies the reply of the dialed node, and returns that node's identity. Throws an Error that says what is wrong.
+   */
   complete(reply: Uint8Array): PeerIdentity {
     const { cluster, self } = this.#options
     const received = fields(reply)

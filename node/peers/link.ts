@@ -11,8 +11,9 @@ import type { PeerSocket } from './mesh-options.ts'
 /** A batch of envelopes is split at this size, so that no message comes near the receiver's limit. */
 const MESSAGE_BYTES_TARGET = 1024 * 1024
 /**
- * Largest peer message: as many bytes as the target, and one append request with the largest entry. Nodes of release
- * 0.1.0 accept 4 MiB, and are never sent more, since large entries need machine version 4.
+ * The size limit of a message between nodes. It has room for a full batch of envelopes and one append request with the
+ * largest entry. Nodes of release 0.1.0 accept 4 MiB, and are never sent more, since large entries need machine version
+ * 4.
  */
 export const PEER_MESSAGE_BYTES_MAX = 4 * MESSAGE_BYTES_TARGET + limits.frameBytesMax
 
@@ -66,7 +67,7 @@ export class Link {
     this.#socket.fail = (error) => this.#socket.close(1002, String(error))
   }
 
-  /** `why`: the reason that the other end gave; '' when it gave none. */
+  /** Calls `handler` when the link closes, with the reason that the other end gave, or '' if it gave none. */
   onClose(handler: (why: string) => void): void {
     this.#socket.onClose((why = '') => handler(why))
   }

@@ -6,7 +6,7 @@ import type { HandshakeOptions } from './handshake.ts'
 
 /** A socket between two nodes. */
 export interface PeerSocket extends FrameSocket {
-  /** `why`: the reason that the other end gave, if any. */
+  /** Calls `handler` when the socket closes, with the reason that the other end gave, if any. */
   onClose(handler: (why?: string) => void): void
   /** The other end's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
   readonly clockOffsetMs?: number | undefined
@@ -24,7 +24,7 @@ export interface PeerSocket extends FrameSocket {
 /** Called with the result of a dial. */
 export interface DialHandlers {
   onOpen(socket: PeerSocket): void
-  /** No process listens there. `onClose` follows. */
+  /** Called when the connection is refused, because no process listens at the address. `onClose` is called next. */
   onRefused(): void
   /**
    * Called once, after all other handlers, even if the socket never opened. `why`: what went wrong, or the reason that
@@ -38,7 +38,10 @@ export interface MeshOptions extends HandshakeOptions {
   readonly clock: Clock
   /** Returns a number in [0, 1). */
   readonly random: () => number
-  /** Calls its handlers later, never from within the call. Gives up after `timeoutMs` without an answer. */
+  /**
+   * Opens a socket to the node at `url`, and gives up after `timeoutMs` without an answer. It calls the handlers later,
+   * never from within the call.
+   */
   readonly dial: (url: string, timeoutMs: number, handlers: DialHandlers) => void
   /** id → ws URL of every other member. */
   readonly peers: ReadonlyMap<string, string>

@@ -49,16 +49,22 @@ interface Peer {
   readonly dialer: Dialer
   dialed: Link | undefined
   accepted: Link | undefined
-  /** When a request or reply was last sent on `dialed`, because `accepted` was missing. */
+  /**
+   * When a request or reply was last sent on the link that this node dialed, because the accepted link, which normally
+   * carries them, was missing.
+   */
   fallbackUsedMs: number
   /** The last process that has announced its shutdown. */
   stopping: PeerIdentity | undefined
   /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
-  /** The process that must first be reached at the member's address, and how often it has dialed in. */
+  /**
+   * A process with this member's id and an unknown data directory, which has dialed in but was not yet reached at the
+   * member's address. `calls` counts how often it has dialed in.
+   */
   caller: PeerIdentity | undefined
   calls: number
-  /** The rejected process that was logged last. */
+  /** The last process with this member's id that was rejected, so that each rejection is logged only once. */
   refused: PeerIdentity | undefined
   /** The last logged reason for which the peer rejects this node. */
   why: string
@@ -92,7 +98,7 @@ const PING_TIMEOUT_MS = 500
 
 export class Mesh implements Transport {
   readonly #options: MeshOptions
-  /** Set by `start`. There are no links before. */
+  /** The parts of the node that receive the mesh's messages. Set by `start`, before any link exists. */
   #node!: MeshNode
   readonly #peers = new Map<string, Peer>()
   readonly #listener: Listener
@@ -199,7 +205,10 @@ export class Mesh implements Transport {
     this.#sendBulk(to, EnvelopeKind.forward, frame)
   }
 
-  /** Returns false when no link to the node is available. The same holds for replies and notes. */
+  /**
+   * Sends request-reply requests to another node. Returns false if no link is available or its send buffer is full, as
+   * do the methods for replies and notes.
+   */
   sendRequests(to: string, requests: readonly PeerRequest[]): boolean {
     return this.#sendBulk(to, EnvelopeKind.requests, encodeRequests(requests))
   }
@@ -226,7 +235,10 @@ export class Mesh implements Transport {
     return peer?.accepted !== undefined && this.#options.clock.now() - peer.fallbackUsedMs < withinMs
   }
 
-  /** Returns false when there is no link to the node, or its send buffer is full. The same holds for responses. */
+  /**
+   * Sends a query for checkpoint chunks, entries or pages. Returns false when there is no link to the node, or its send
+   * buffer is full, as does `sendFetchResponse`.
+   */
   sendFetchRequest(to: string, request: FetchRequest): boolean {
     return this.#sendBulk(to, EnvelopeKind.fetchRequest, encodeFetchRequest(request))
   }
@@ -236,7 +248,10 @@ export class Mesh implements Transport {
     return this.#sendBulk(to, EnvelopeKind.fetchResponse, encodeFetchResponse(response), bytesMax)
   }
 
-  /** Sends the notice only to the incarnation `to`, or drops it if no link is available. */
+  /**
+   * Tells a node that its data directory was replaced. The notice goes only to the incarnation `to`, and is dropped if
+   * there is no link to it.
+   */
   sendReplaced(to: Member, notice: Replacement): void {
     const link = this.#links(to.id).find(({ peer }) => peer.incarnation === to.incarnation)
     if (link !== undefined) this.#writeReplaced(link, notice)
@@ -292,8 +307,8 @@ export class Mesh implements Transport {
       peer.dialer.dialNow()
       if (peer.caller === undefined || !isSameProcess(peer.caller, link.peer)) peer.calls = 0
       peer.caller = link.peer
-      // An emptied member dials in before it can be dialed. Only a process that keeps dialing in runs at another
-      // address.
+      // A member with an emptied directory may dial in before this node has dialed it, so allow a few attempts. A
+      // process that keeps dialing in without being reached runs at another address, and is refused.
       if (++peer.calls < DIAL_INS_MAX) return link.close()
       this.#refuse(peer, link, direction, `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`)
     } else this.#adopt(peer, link, direction)
@@ -306,8 +321,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * Pauses the new link and pings the existing one. A responsive process stays; otherwise its link is stale and is
-   * replaced.
+   * Decides between two processes with the same node id by pinging the one on the existing link. If it responds, the
+   * new link is refused; otherwise the new link replaces the existing one.
    */
   #probeExisting(peer: Peer, link: Link, direction: Direction, existing: Link): void {
     link.pause()
@@ -393,7 +408,10 @@ export class Mesh implements Transport {
     this.#node.replica.onPeerDown(id)
   }
 
-  /** Throws when the bytes are not a peer message. The link then closes. */
+  /**
+   * Decodes a peer's message, and passes each envelope to the part of the node that handles it. Throws if the bytes are
+   * malformed, which closes the link.
+   */
   #receive(message: Uint8Array, peer: PeerIdentity): void {
     const { group, onVoteRequest, self } = this.#options
     const node = this.#node

@@ -7,7 +7,7 @@ import type { WebSocket } from 'ws'
 const INTERVAL_MS = 5_000
 /** A smaller skew is not reported. Clocks that a time service synchronizes differ by much less. */
 const TOLERANCE_MS = 2_000
-/** Samples that are kept per socket. A delayed ping counts only while they include no better one. */
+/** How many readings of a peer's clock are kept per socket. The least delayed one is used. */
 const SAMPLES_MAX = 3
 
 export class PeerClocks {

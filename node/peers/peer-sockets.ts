@@ -29,7 +29,7 @@ export function isRefusal(error: Error): boolean {
 
 /** How the members of a cluster use TLS with each other. */
 export interface PeerTls {
-  /** Read at each dial, because a certificate may be renewed. */
+  /** The node's certificate, key and CA. They are read at each dial, because the certificate may be renewed. */
   readonly current: { readonly cert: string; readonly key: string; readonly ca?: string }
   /** Whether members without TLS are dialed too. */
   readonly plain: 'refuse' | 'allow'
@@ -39,7 +39,10 @@ export interface PeerTls {
 export interface PeerSocketOptions {
   /** Compares the clock of this machine with those of the peers. */
   readonly clocks?: PeerClocks | undefined
-  /** Absent: the URL of a member decides whether it is dialed with TLS, and no member needs a certificate. */
+  /**
+   * The TLS settings between members. Without them, a member's URL decides whether it is dialed with TLS, and no member
+   * needs a certificate.
+   */
   readonly tls?: PeerTls | undefined
 }
 
@@ -57,7 +60,10 @@ export function dialPeer(
   )
 }
 
-/** `onPlain` is called in place of `onClose` if the other end does not use TLS. */
+/**
+ * Opens one WebSocket to a peer. If the other end does not use TLS, `onPlain` (if given) is called instead of
+ * `onClose`.
+ */
 function dial(
   url: string,
   timeoutMs: number,

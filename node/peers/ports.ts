@@ -25,19 +25,21 @@ export interface MeshNode {
   readonly dataLossGuard: BootWitness
 }
 
-/** `Proposer`. */
+/** Receives the log frames that other nodes forward to the leader. `Proposer` implements it. */
 export interface FrameInbox {
   /** Takes a log frame that another node sends to the leader. */
   gather(frame: Uint8Array): void
 }
 
-/** `Router`. */
+/** Forwards log frames to the leader, and resends them when a link changes. `Router` implements it. */
 export interface FrameSender {
-  /** There is a new route to this peer. Frames that were sent on the previous route may be lost. */
+  /**
+   * Called when the link that carries frames to this peer has changed. Frames sent on the previous link may be lost.
+   */
   onRoute(peer: string): void
 }
 
-/** `Requests`. */
+/** Receives the request-reply traffic of other nodes. `Requests` implements it. */
 export interface RequestInbox {
   onRequests(from: string, requests: readonly PeerRequest[]): void
   onReplies(replies: readonly PeerReply[]): void
@@ -46,22 +48,22 @@ export interface RequestInbox {
   onLost(peer: string): void
 }
 
-/** `Checkpointing`. */
+/** Receives peers' queries and answers for checkpoint chunks, entries and pages. `Checkpointing` implements it. */
 export interface FetchInbox {
   onFetchRequest(from: string, request: FetchRequest): void
   onFetchResponse(from: string, response: FetchResponse): void
-  /** There is a new route to a peer. */
+  /** Called when a link to a peer has opened or changed, so that missing entries can be requested again. */
   onRoute(): void
 }
 
-/** `FreeSpace`. */
+/** Receives the reports of other nodes on whether their disks are nearly full. `FreeSpace` implements it. */
 export interface SpaceInbox {
   onNotes(from: string, notes: readonly PeerNote[]): void
-  /** There is a new route to this peer. The last note that it received on the previous route may be stale. */
+  /** Called when the link to this peer has changed. The last disk report sent on the previous link may be lost. */
   onRoute(peer: string): void
 }
 
-/** `MemberReplacer`. */
+/** Tells the mesh which data directories are members, and which were replaced. `MemberReplacer` implements it. */
 export interface MemberRegister {
   /** How this node's log lists the data directory of a connecting peer. */
   listing(peer: PeerIdentity): Listing
@@ -71,7 +73,10 @@ export interface MemberRegister {
   onReplaced(notice: Replacement): void
 }
 
-/** `DataLossGuard`. */
+/**
+ * Exchanges boot ids in handshakes, to detect a data directory that is an old copy of itself. `DataLossGuard`
+ * implements it.
+ */
 export interface BootWitness {
   /** The newest boot id of `node` in this node's log. */
   knownBootOf(node: string): number | undefined

@@ -105,8 +105,8 @@ function appendHeader({ term, prevIndex, prevTerm, commit, entries }: AppendRequ
 }
 
 /**
- * Throws RangeError or a MessagePack error when the payload does not match its kind. Returns undefined for kinds that
- * are not Raft's.
+ * Decodes the Raft message in an envelope, or returns undefined if the envelope is of another kind. Throws RangeError
+ * or a MessagePack error if the payload is malformed.
  */
 export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | undefined {
   const { payload } = envelope
@@ -206,7 +206,7 @@ function readInstallRequest(payload: Uint8Array, addressing: LinkEnds): InstallR
     term: integer(term),
     index: integer(index),
     lastTerm: integer(lastTerm),
-    // A copy, because the mark is kept for long and must not keep the whole message in memory.
+    // The data is copied, because the membership is kept for long and must not keep the whole message in memory.
     membership: {
       index: integer(memberIndex),
       term: integer(memberTerm),

@@ -11,10 +11,13 @@ import { readValue } from '../../wire/values/value-reader.ts'
 export interface PeerRequest {
   readonly requester: number
   readonly request: number
-  /** The reply must carry the same nonce, or it is ignored. */
+  /** An unpredictable number that the reply must repeat. A reply with another nonce is ignored. */
   readonly nonce: number
   readonly responder: number
-  /** Epoch of the responder's attachment, as far as the sender knew it. It shows which of the two nodes is behind. */
+  /**
+   * The epoch of the responder's attachment, as far as the sending node knew it. By comparing it with its own, the
+   * receiving node learns which of the two has the outdated state.
+   */
   readonly epoch: number
   /** The node that waits for the reply, if another one has forwarded the request; '' otherwise. */
   readonly origin: string
@@ -31,7 +34,7 @@ export interface PeerReply {
   /** What went wrong, if the message is null. */
   readonly code?: ErrorCode
   readonly error?: string
-  /** Only with the code `Remote`. */
+  /** The details of the error that the responder's handler threw. Present only with the code `Remote`. */
   readonly thrown?: ErrorDetails
   /** No responder has received the request, so another one may be tried. */
   readonly unseen?: boolean
@@ -53,15 +56,15 @@ export type PeerNote =
       readonly request: number
       readonly nonce: number
       readonly topic: string
-      /** Null when the request has been sent for the last time. */
+      /** The request's message, for retries. Null if the request will not be sent again. */
       readonly message: Uint8Array | null
       readonly remainingMs: number
       readonly attempts: number
       readonly responder: number
-      /** The node where the responder is or was; '' while none was picked. */
+      /** The node that the chosen responder is or was attached to; '' while no responder is chosen. */
       readonly node: string
     }
-  /** The sender is about to stop: no more requests (1), no more replies (2). */
+  /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
   /** Acknowledges `parting`, after all messages that were sent before. */
   | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
@@ -76,7 +79,7 @@ export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
   )
 }
 
-/** Throws RangeError or a MessagePack error. */
+/** Decodes the requests that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeRequests(payload: Uint8Array): PeerRequest[] {
   return rows(payload).map(([requester, request, nonce, responder, topic, message, epoch, origin]) => {
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
@@ -111,7 +114,7 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
   )
 }
 
-/** Throws RangeError or a MessagePack error. */
+/** Decodes the replies that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeReplies(payload: Uint8Array): PeerReply[] {
   return rows(payload).map(([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
     requester: count(requester),
@@ -150,7 +153,7 @@ export function encodeNotes(notes: readonly PeerNote[]): Uint8Array {
   )
 }
 
-/** Throws RangeError or a MessagePack error. */
+/** Decodes the notifications that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeNotes(payload: Uint8Array): PeerNote[] {
   return rows(payload).map((row) => {
     const [type] = row
