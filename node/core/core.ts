@@ -65,7 +65,9 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly readiness: Readiness
   readonly report: StatusReporter
   readonly #options: NodeCoreOptions
-  /** The replica may increase the boot id until the cluster has registered this start. */
+  /**
+   * The node id and the boot id of this start. The replica may raise the boot id until the cluster has registered it.
+   */
   readonly #boot: { readonly node: string; bootId: number }
   /** The ids of the other members in the configuration. */
   readonly #others: readonly string[]
@@ -311,7 +313,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
-  /** Returns the function that handles the client's calls. */
+  /** Returns the function that handles the broadcast calls of this client session. */
   broadcastsOf(session: ClientSession): (call: BroadcastCall) => void {
     const broadcasts = new ClientBroadcasts(session, this.broadcasts)
     return (call) => broadcasts.handle(call)
@@ -343,8 +345,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   }
 
   /**
-   * The endpoints of the members. In the state a killed node runs for `nodeGraceMs` more, which is longer than some
-   * consumers may stay unheard.
+   * Returns the addresses at which the members serve `protocol`. A node that the mesh knows to be down is reported as
+   * not running at once: the replicated state notices only after `nodeGraceMs`, which is too late for some consumers.
    */
   endpoints(protocol: string): Endpoint[] {
     const { machine, membership } = this.replica
@@ -356,7 +358,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       .map((each) => ({ ...each, isRunning: each.isRunning && !this.mesh.down(each.node) }))
   }
 
-  /** Proposes the address of one of this node's adapters, once. */
+  /**
+   * Proposes a command that records the address of this node's adapter for `protocol` in the replicated state. It is
+   * not retried, and nothing is proposed while the node is not ready.
+   */
   advertise(protocol: string, address: string): void {
     if (!this.replica.ready) return
     this.replica.router.offerCommand(

@@ -61,7 +61,7 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
     const { replica, storage } = this.#options
     const { bootId: ownBoot, previousBootId } = storage
     const isForgotten = previousBootId > 0 && previousBootId < bootId && bootId < ownBoot
-    // One doubt covers all the data that the directory lost before this start.
+    // Report the loss only once, because one report covers all the data that the directory lost before this start.
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
     const [known, last] = [bootId, previousBootId].map((boot) => new Date(boot).toISOString())

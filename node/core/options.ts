@@ -13,7 +13,7 @@ export interface NodeCoreOptions {
   readonly storage: NodeStorage
   /** The state in the storage's checkpoint (`readCheckpoint`), if there is one. */
   readonly recovered: RecoveredState | undefined
-  /** Not started yet. */
+  /** The links to the other nodes. The mesh must not be started yet; the core starts it. */
   readonly mesh: Mesh
   readonly clock: Clock
   readonly wallNow: () => number
@@ -21,9 +21,9 @@ export interface NodeCoreOptions {
   readonly clockAheadMs?: () => number | undefined
   /** The enabled protocol adapters, by name. Default: none. */
   readonly adapters?: () => Readonly<Record<string, AdapterStatus>>
-  /** Undefined: the node has no TLS. */
+  /** The expiry date of the node's TLS certificate, and warnings about it. Undefined if the node has no TLS. */
   readonly certificate?: CertificateReport | undefined
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly generateClusterId: () => string
   /** Generates an unpredictable safe integer. */

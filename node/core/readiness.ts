@@ -47,7 +47,7 @@ export class Readiness implements ReplicaObserver {
     this.#stopReason ??= reason
   }
 
-  /** The node has stopped. */
+  /** Called when the node stops serving. Cancels the timer for a missing leader, and wakes the callers of `ready`. */
   end(): void {
     this.#cancelLeaderless?.()
     this.#wake()
@@ -73,7 +73,10 @@ export class Readiness implements ReplicaObserver {
     else this.#open()
   }
 
-  /** The timeout counts from the loss of the leader. Failed elections do not reset it. */
+  /**
+   * Starts the timer that disconnects the clients if the node stays without a leader, and returns a function that
+   * cancels it. The time counts from the loss of the leader; failed elections do not reset it.
+   */
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
     if (this.#stopReason === undefined) {

@@ -35,7 +35,10 @@ import type { Replica } from '../replica/replica.ts'
 import type { Wal } from '../storage/wal.ts'
 import type { StreamSegments } from '../streams/segments.ts'
 
-/** Anybody may probe readiness, so the problems of more schedules than this are looked for only once a second. */
+/**
+ * With more schedules than this, the check for schedules that cannot run is cached for a second, because anybody may
+ * call the readiness probe that runs it.
+ */
 const SCHEDULES_UNCACHED_MAX = 100
 const PROBLEMS_KEPT_MS = 1_000
 
