@@ -218,7 +218,8 @@ export class Model extends ModelState {
       command?.type === 'purgeQueue' ||
       command?.type === 'deleteQueue' ||
       command?.type === 'countQueue' ||
-      command?.type === 'move'
+      command?.type === 'move' ||
+      command?.type === 'removeMessages'
     )
       return this.queueNamed(command.queue)?.group !== undefined
     const topics =
