@@ -44,7 +44,7 @@ it('captures each queue that has messages once for a checkpoint, and no other qu
   for (let i = 0; i < 1000; i++) client.control({ type: 'declareQueue', queue: `q${i}` })
   for (let i = 0; i < 3; i++) client.control({ type: 'bind', queue: `q${i}`, pattern: 'x' })
   client.publish('x')
-  const captures = vi.spyOn(Backlog.prototype, 'capture')
+  const captures = vi.spyOn(Backlog.prototype, 'captureUnkeyed')
   world.machine.checkpoint()
   expect(captures).toHaveBeenCalledTimes(3)
 })

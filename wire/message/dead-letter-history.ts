@@ -35,12 +35,17 @@ export function withHistory(message: Uint8Array, history: DeadLetterHistory): Ui
   }
 }
 
+/** Whether the message has the flag that announces dead-letter records. */
+export function hasHistory(message: Uint8Array): boolean {
+  return message.length > 0 && (message[0]! & HAS_HISTORY) !== 0
+}
+
 /**
  * Returns the dead-letter history in a message's properties. Never throws: any publisher may have set the flag, so a
  * history of the wrong shape counts as none.
  */
 export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
-  if (message.length === 0 || (message[0]! & HAS_HISTORY) === 0) return undefined
+  if (!hasHistory(message)) return undefined
   try {
     const { deaths, copies } = (decodeMessage(message).properties as Properties).history!
     return deaths.length > 0 && deaths.every(isNotice) && isCount(copies) && copies > 0 ? { deaths, copies } : undefined

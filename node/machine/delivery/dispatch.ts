@@ -182,7 +182,9 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  const hasNext = backlog.hasNext || (retryingReceive(queue) ?? unorderedReceive(state, queue)) !== undefined
+  const hasNext =
+    backlog.hasNext ||
+    (queue.sqsReceives !== undefined && (retryingReceive(queue) ?? unorderedReceive(state, queue)) !== undefined)
   if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
