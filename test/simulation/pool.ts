@@ -17,8 +17,8 @@ export interface PoolOptions<R> {
 
 /** Seeds per assignment: enough to hide the round trip, few enough that no worker idles at the end. */
 const seedsAtOnce = 10
-/** A run takes 0.1 s, or some seconds on a busy machine. A worker without a result for this long hangs. */
-const idleMsMax = 180_000
+/** A worker that is silent for this long hangs. In CI it has a low priority, and may wait for a core for many minutes. */
+const idleMsMax = 30 * 60_000
 
 /** Resolves when all seeds have run, or when `onResult` returns false. Rejects when a worker dies or hangs. */
 export function runPool<R>(options: PoolOptions<R>): Promise<void> {
