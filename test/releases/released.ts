@@ -18,7 +18,10 @@ import { gunzipSync } from 'node:zlib'
 
 const root = path.resolve(import.meta.dirname, '../..')
 
-/** The program is unpacked into the checkout, so that it finds its dependencies in node_modules. */
+/**
+ * The program is unpacked into the checkout, so that it finds its dependencies in node_modules. Those that the product
+ * no longer needs stay as devDependencies: `fast-xml-builder` for release 0.3.0.
+ */
 export function releasedPackage(release: string): string {
   const releases = path.join(root, 'data/releases')
   const target = path.join(releases, release)
