@@ -54,6 +54,10 @@ it('shows the dead letters in a stream with their records', async () => {
   expect(await show()).toMatch(/^0:4 jobs late\n.*jobs.*broken\n$/)
   expect(await show('--reason', 'expired')).toBe('')
   expect((await mesh('dlq', 'show', '--origin', 'jobs')).stdout).toBe(await show())
+  for (const flags of ['--queue orders --yes', '--origin jobs --yes', '--queue orders --id 1-1']) {
+    const { code, stderr } = await mesh('dlq', 'redrive', ...flags.split(' '))
+    expect([code, stderr]).toEqual([1, expect.stringContaining("the dead letters are in the stream 'orders'")])
+  }
   await jobs.delete()
 })
 

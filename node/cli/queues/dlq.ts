@@ -151,6 +151,21 @@ async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter):
   }
 }
 
+/**
+ * Throws if the chosen dead letters are in a stream, from which no message can be moved. An origin may still have dead
+ * letters in a queue, from before its setting was changed.
+ */
+async function rejectStream(client: Client, options: DlqOptions & Filter): Promise<void> {
+  const stream = await streamOf(client, options)
+  if (stream === undefined) return
+  if (options.queue === undefined && (await client.deadLetterCounts()).some((each) => matches(each, options))) return
+  const advice = `read them with 'meshmq dlq show --queue ${stream.name}', and publish them again`
+  throw new MeshError(
+    'Precondition',
+    `the dead letters are in the stream '${stream.name}', which keeps them: ${advice}`,
+  )
+}
+
 async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<StreamMessage[]> {
   const messages: StreamMessage[] = []
   for await (const message of stream.read({ follow: false })) {
@@ -189,6 +204,7 @@ async function printDeadLetterRecords(
 async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   const { to, rate } = options
   await withStoppableClient(options, async (client, stop) => {
+    await rejectStream(client, options)
     const counts = (await countIn(client, options.queue, stop)).filter((each) => matches(each, options))
     // Scripts rely on a plain `dlq redrive` to leave other queues alone: applications may consume those themselves.
     const isNamed = options.queue !== undefined || options.origin !== undefined
@@ -221,6 +237,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
 /** Looks in all queues that have dead letters, unless `--queue` names one. Moving none is an error. */
 async function redriveByIds(ids: readonly string[], options: RedriveOptions): Promise<void> {
   const moved = await withClient(options, async (client) => {
+    await rejectStream(client, options)
     const queues =
       options.queue === undefined
         ? queuesOf((await client.deadLetterCounts()).filter((each) => matches(each, options)))
