@@ -28,7 +28,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       catchUp: () =>
         replica.barrier().then(
           () => {},
-          (failure: unknown) => Promise.reject(new MeshError('NoQuorum', String(failure))),
+          (failure: Error) => Promise.reject(new MeshError('NoQuorum', failure.message)),
         ),
       endpoints: (protocol) => core.endpoints(protocol),
       advertise: (protocol, address) => core.advertise(protocol, address),

@@ -31,6 +31,8 @@ const READERS_MAX = 10_000
 /** A request without a response for this many ticks counts as lost, and is retried. */
 const RETRY_TICKS = 20
 
+const NOT_CONFIRMED = 'no leader confirmed the read in time: this node may be cut off from the majority, or far behind'
+
 /** Invariant: each pending reader is in exactly one of the four collections below, and #count is their number. */
 export class PendingReads {
   /** Readers for which a request is sent in this event-loop turn. */
@@ -116,7 +118,7 @@ export class PendingReads {
   #expire(readers: readonly Reader[], nowMs: number): Reader[] {
     const late = readers.filter((reader) => reader.deadlineMs <= nowMs)
     this.#count -= late.length
-    for (const reader of late) reader.reject(new ReadUnavailable('no leader confirmed the read in time'))
+    for (const reader of late) reader.reject(new ReadUnavailable(NOT_CONFIRMED))
     return readers.filter((reader) => reader.deadlineMs > nowMs)
   }
 
