@@ -2,19 +2,19 @@
  * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds as
  * many waiting commands as fit, so they share a log entry. A pipeline that only reads needs no log entry.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import { type Condition, namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
-import type { Need, PipelineResult, Stop } from '../../../../wire/redis/results.ts'
+import type { PipelineResult, Stop } from '../../../../wire/redis/results.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
 import { errorOf, wrongType } from '../errors.ts'
 import { type PlannedAnswer, Planner, type Step } from './planner.ts'
 import { Reads, ReplyTooLarge } from './reads.ts'
+import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
 import { Blocked } from './waiters.ts'
 
@@ -25,13 +25,10 @@ const WINDOW_MAX = 4_096
  * entries whose ids the transaction carries.
  */
 const ATTEMPTS_MAX = 100
-/** The most rounds of looking up ids of sealed entries for one attempt. */
-const ROUNDS_MAX = 32
 /** The most characters of a client's name that an error shows. */
 const CLIENT_NAME_MAX = 60
 
 const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
-const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
 
 export interface Output {
   /** Is aborted when the client has gone, or the node stops. */
@@ -187,13 +184,14 @@ export class Executor {
   async #attempt(raw: RawClient, plan: Planner, watched: readonly Condition[] | undefined): Promise<Outcome> {
     await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
     const { steps, reads, writes } = plan
+    const { redis } = this.#connection.services.host
     const isEmpty = steps.every(({ operations, conditions }) => operations.length + conditions.length === 0)
     if (!writes && !isEmpty) await reads.catchUp()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       for (const step of steps) {
         if (attempt > 0) step.transaction = withoutIdRanges(step.transaction)
-        const needs = reads.view.needsOf(step.transaction)
-        if (needs.length > 0) await this.#addIds(step, needs, attempt)
+        if (reads.view.needsOf(step.transaction).length === 0) continue
+        step.transaction = await withSealedIds(redis, step.transaction, attempt, this.#output.signal)
       }
       const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
@@ -212,26 +210,6 @@ export class Executor {
       }
     }
     throw contended
-  }
-
-  /**
-   * Looks up the ids of sealed entries in rounds, because the ids of one round may show that the transaction needs
-   * more.
-   */
-  async #addIds(step: Step, first: readonly Need[], attempt: number): Promise<void> {
-    const { redis } = this.#connection.services.host
-    const before = step.transaction
-    for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
-      if (round === ROUNDS_MAX) {
-        // If the original transaction now has other needs, other clients have changed the stream, and another attempt
-        // may succeed.
-        if (isDeepStrictEqual(redis.view.needsOf(before), first)) throw tooManyIds
-        return
-      }
-      if (round > 0) this.#output.signal.throwIfAborted()
-      step.transaction = await redis.withIds(step.transaction, needs, attempt + round)
-      needs = redis.view.needsOf(step.transaction)
-    }
   }
 
   /**
@@ -317,17 +295,6 @@ export class Executor {
       cancel?.()
       waiter.end()
     }
-  }
-}
-
-/**
- * Drops the ranges of ids before another attempt, since the groups have moved past them. The offsets that were found
- * for ids stay valid.
- */
-function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
-  return {
-    ...transaction,
-    sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Finds the ids of sealed entries that a transaction needs and its sender has not provided. Sealed entries are in
- * segments on disk, which the machine never reads.
+ * segments on disk, which the machine never reads (ADR 42).
  */
 
 import { limits } from '../../../../wire/limits.ts'

@@ -1,0 +1,47 @@
+/**
+ * Adds to a transaction the ids of the sealed entries that it needs, because the state machine cannot read them from the
+ * disk (ADR 42).
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { RedisServices } from '../../shared/redis.ts'
+import { errorOf } from '../errors.ts'
+
+/** The most rounds of looking up ids for one attempt. The ids of one round may show that the transaction needs more. */
+const ROUNDS_MAX = 32
+
+const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
+
+/** `attempt` is the number of times that the machine has rejected the transaction for missing ids. */
+export async function withSealedIds(
+  redis: RedisServices,
+  original: RedisTransaction,
+  attempt: number,
+  signal: AbortSignal,
+): Promise<RedisTransaction> {
+  const first = redis.view.needsOf(original)
+  let transaction = original
+  for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
+    if (round === ROUNDS_MAX) {
+      // If the original transaction now has other needs, other clients have changed the stream, and another attempt
+      // may succeed.
+      if (isDeepStrictEqual(redis.view.needsOf(original), first)) throw tooManyIds
+      break
+    }
+    if (round > 0) signal.throwIfAborted()
+    transaction = await redis.withIds(transaction, needs, attempt + round)
+    needs = redis.view.needsOf(transaction)
+  }
+  return transaction
+}
+
+/**
+ * Drops the ranges of ids before another attempt, since the groups have moved past them. The offsets that were found
+ * for ids stay valid.
+ */
+export function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
+  return {
+    ...transaction,
+    sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),
+  }
+}
