@@ -77,9 +77,9 @@ async function measure(messages: number, attributesOf: (message: number) => Mess
   while (!checkpointing.run(() => chunks.next()).done) {}
 
   const consuming = new Steps()
-  const waiting = driver.advanceEntry(machine.queueStats('q')!.delayed > 0 ? 2 * HOUR_MS : 0)
+  const waiting = driver.advanceEntry(machine.queues.stats('q')!.delayed > 0 ? 2 * HOUR_MS : 0)
   consuming.run(() => driver.applyBytes(waiting))
-  while (machine.queueStats('q')!.delayed > 0) consuming.run(() => driver.applyBytes(driver.advanceEntry(1)))
+  while (machine.queues.stats('q')!.delayed > 0) consuming.run(() => driver.applyBytes(driver.advanceEntry(1)))
   const consume = { type: 'consume', queue: 'q', prefetch: PREFETCH } as const
   let effects = consuming.run(() => driver.control({ ...consume, visibilityTimeoutMs: defaults.visibilityTimeoutMs }))
   let consumed = 0

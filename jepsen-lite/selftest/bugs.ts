@@ -229,7 +229,7 @@ export const plantedBugs: readonly PlantedBug[] = [
         file: 'node/requests/requests.js',
         find: 'new ResponderPicker(machine, this.#handover)',
         replace:
-          'new ResponderPicker({ listeners: (topic) => machine.listeners(topic).filter(({ to }) => to.node === node) }, this.#handover)',
+          'new ResponderPicker({ sessions: { listeners: (topic) => machine.sessions.listeners(topic).filter(({ to }) => to.node === node) } }, this.#handover)',
       },
     ],
     finder: { workload: 'request-reply', nemesis: 'none', seconds: 8, seed: 1 },

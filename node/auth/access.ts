@@ -57,11 +57,10 @@ export interface KnownUser extends Permissions {
 
 /** Looks up the users of the cluster. The state machine implements it. */
 export interface UserDirectory {
-  readonly userCount: number
-  users(): readonly KnownUser[]
-  user(name: string): KnownUser | undefined
-  userWithToken(digest: string): KnownUser | undefined
-  userWithAccessKey(id: string): KnownUser | undefined
+  readonly count: number
+  get(name: string): KnownUser | undefined
+  withToken(digest: string): KnownUser | undefined
+  withAccessKey(id: string): KnownUser | undefined
 }
 
 export interface AccessOptions {
@@ -81,11 +80,10 @@ export interface AccessOptions {
 const anybody: User = { name: '', kind: 'anybody' }
 const tokenHolder: User = { name: '', kind: 'tokenHolder' }
 const noUsers: UserDirectory = {
-  userCount: 0,
-  users: () => [],
-  user: () => undefined,
-  userWithToken: () => undefined,
-  userWithAccessKey: () => undefined,
+  count: 0,
+  get: () => undefined,
+  withToken: () => undefined,
+  withAccessKey: () => undefined,
 }
 
 export class Access {
@@ -112,11 +110,11 @@ export class Access {
 
   /** Authentication is off: the node has no tokens, and the cluster has no users. */
   get isOpen(): boolean {
-    return this.#tokens.length === 0 && this.#users.userCount === 0
+    return this.#tokens.length === 0 && this.#users.count === 0
   }
 
   get hasUsers(): boolean {
-    return this.#users.userCount > 0
+    return this.#users.count > 0
   }
 
   /** Logins that were refused since the node started. */
@@ -138,11 +136,11 @@ export class Access {
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.rejectLogin(credentials, address)
     // An unknown user takes as long as a known one, so that timing does not reveal which users exist.
-    const stored = this.#users.user(name)?.password || unmatchableHash
+    const stored = this.#users.get(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
     // The user may have changed meanwhile.
-    if (!isRight || this.#users.user(name)?.password !== stored) throw this.rejectLogin(credentials, address)
+    if (!isRight || this.#users.get(name)?.password !== stored) throw this.rejectLogin(credentials, address)
     return { name, kind: 'user', proof: stored }
   }
 
@@ -161,7 +159,7 @@ export class Access {
     const matches = this.#tokens.filter((known) => timingSafeEqual(known, presented))
     if (matches.length > 0) return tokenHolder
     const proof = digestToken(text)
-    const known = this.#users.userWithToken(proof)
+    const known = this.#users.withToken(proof)
     return known === undefined ? undefined : { name: known.name, kind: 'user', proof }
   }
 
@@ -189,7 +187,7 @@ export class Access {
    * Precondition if the node's `accessKeySecret` is missing, or is not that of the key.
    */
   accessKey(id: string): { readonly user: string; readonly secret: string } | undefined {
-    const known = this.#users.userWithAccessKey(id)
+    const known = this.#users.withAccessKey(id)
     return known && { user: known.name, secret: this.#accessKeys.secretOf(id) }
   }
 
@@ -198,7 +196,7 @@ export class Access {
    * Unauthorized.
    */
   userOfAccessKey(id: string): User {
-    const known = this.#users.userWithAccessKey(id)
+    const known = this.#users.withAccessKey(id)
     if (known === undefined) throw new MeshError('Unauthorized', 'no user has this access key')
     return { name: known.name, kind: 'user', proof: id }
   }
@@ -222,7 +220,7 @@ export class Access {
       case 'tokenHolder':
         return true
       case 'user':
-        return isAllowed(this.#users.user(user.name), right, subject)
+        return isAllowed(this.#users.get(user.name), right, subject)
     }
   }
 
@@ -251,7 +249,7 @@ export class Access {
   /** Whether the user could still log in with the same credentials. */
   isCurrent({ kind, name, proof }: User): boolean {
     if (kind !== 'user') return kind === 'tokenHolder' || this.isOpen
-    const known = this.#users.user(name)
+    const known = this.#users.get(name)
     if (known === undefined || proof === undefined) return false
     return known.password === proof || known.accessKeys.has(proof) || [...known.tokens.values()].includes(proof)
   }
@@ -261,11 +259,11 @@ export class Access {
    * the password changes.
    */
   ticketFor({ kind, name, proof = '' }: User): string | undefined {
-    return kind === 'user' && this.#users.user(name)?.password === proof ? this.#signature(name, proof) : undefined
+    return kind === 'user' && this.#users.get(name)?.password === proof ? this.#signature(name, proof) : undefined
   }
 
   #withTicket(name: string, ticket: string | undefined): User | undefined {
-    const proof = this.#users.user(name)?.password
+    const proof = this.#users.get(name)?.password
     if (ticket === undefined || !proof) return undefined
     const isValid = timingSafeEqual(digest(ticket), digest(this.#signature(name, proof)))
     return isValid ? { name, kind: 'user', proof } : undefined

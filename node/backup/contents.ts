@@ -45,9 +45,11 @@ export interface BackupState {
 
 /** The fields about streams in the reports of a verification and of a restore. */
 export function streamCountsOf(machine: Machine): { streams?: number; streamMessages?: number } {
-  if (machine.streamCount === 0) return {}
-  const streamMessages = machine.streams().reduce((sum, each) => sum + messageCount(each.partitions) + each.delayed, 0)
-  return { streams: machine.streamCount, streamMessages }
+  if (machine.streams.count === 0) return {}
+  const streamMessages = machine.streams
+    .allInfo()
+    .reduce((sum, each) => sum + messageCount(each.partitions) + each.delayed, 0)
+  return { streams: machine.streams.count, streamMessages }
 }
 
 /** Rejects with BackupFileError, or the errors of the stream. */
@@ -92,7 +94,9 @@ export async function readContents(stream: BackupStream, group: number): Promise
   })
   let missingEntries = 0
   for (const index of checkpoint.references()) if (!entries.has(index)) missingEntries++
-  const missingPages = machine.segments().reduce((sum, each) => sum + each.pages - (pages.get(each.name) ?? 0), 0)
+  const missingPages = machine.streams
+    .segments()
+    .reduce((sum, each) => sum + each.pages - (pages.get(each.name) ?? 0), 0)
   const lostMessages = [...lost.values()].reduce((sum, { count }) => sum + count, 0)
   return { ...described, hash, state: { machine, missingEntries, missingPages, lostMessages } }
 }

@@ -99,7 +99,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
       }
     },
   )
-  const stats = machine.queueNames().map((name) => machine.queueStats(name)!)
+  const stats = machine.queues.names().map((name) => machine.queues.stats(name)!)
   const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
   const madeAt = new Date(info.madeAtMs)
   return {
@@ -147,7 +147,8 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
   const index = machine.appliedIndex
   // Release 0.2.0 restores the same file without some of these queues. Its members must not be mistaken for members of
   // this cluster.
-  if (machine.queueNames().some((name) => !machine.queueFigures(name)!.durable)) hash.update('auto-delete queues')
+  if (machine.queues.names().some((name) => !machine.queues.statsWithoutBindings(name)!.durable))
+    hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
   const origin = hash.update(JSON.stringify(members)).digest()
   const derive = (what: string) =>

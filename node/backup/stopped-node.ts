@@ -45,7 +45,7 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     part.add(type, body)
     return flush()
   }
-  yield encodeHead(machine.streamTotals.segments > 0)
+  yield encodeHead(machine.streams.totals.segments > 0)
   yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
   for await (const range of pagesOf(options, machine, seals)) {
@@ -75,7 +75,7 @@ async function* pagesOf(
   all: readonly Seal[],
 ): AsyncGenerator<PageRange> {
   const { clock, group, storage } = options
-  const inFiles = new Map(machine.segments().map(({ name, pages }) => [name, pages]))
+  const inFiles = new Map(machine.streams.segments().map(({ name, pages }) => [name, pages]))
   const seals = all.filter(({ segment }) => inFiles.has(segment.name))
   for (const { before } of seals.toReversed()) inFiles.set(before.name, before.pages)
   async function* fromFile(name: string, first: number, end: number): AsyncGenerator<PageRange> {
@@ -134,7 +134,7 @@ async function replay({ group, storage }: ReplaySource): Promise<Replay> {
     machine.restore(recovered.restored)
     applyMembership(recovered.mark.membership)
   }
-  const checkpointed = machine.segments()
+  const checkpointed = machine.streams.segments()
   const log = storage.wal.group(group)
   for (
     let read = await log.read(index + 1, READ_BYTES);

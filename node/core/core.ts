@@ -80,7 +80,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.#boot = { node: config.id, bootId: storage.bootId }
     this.#others = Object.keys(config.cluster).filter((id) => id !== config.id)
     this.access = new Access(config.tokens, {
-      users: () => this.replica.machine,
+      users: () => this.replica.machine.users,
       secret: config.secret,
       accessKeySecret: config.accessKeySecret,
       ownToken: options.ownToken,
@@ -352,7 +352,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const { machine, membership } = this.replica
     const members =
       membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
-    return machine
+    return machine.sessions
       .endpoints(protocol)
       .filter(({ node }) => members.some(({ id }) => id === node))
       .map((each) => ({ ...each, isRunning: each.isRunning && !this.mesh.down(each.node) }))

@@ -19,7 +19,7 @@ export interface DataLossGuardOptions {
   readonly logger: Logger
   readonly replica: {
     readonly driver: Pick<RaftDriver, 'beginDoubt' | 'reportDataLoss'>
-    readonly machine: Pick<Machine, 'bootsOf'>
+    readonly machine: Pick<Machine, 'sessions'>
   }
   readonly onFatal: (error: unknown) => void
 }
@@ -51,7 +51,7 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
 
   knownBootOf(node: string): number | undefined {
     let newest: number | undefined
-    for (const boot of this.#options.replica.machine.bootsOf()) {
+    for (const boot of this.#options.replica.machine.sessions.boots()) {
       if (boot.node === node && (newest === undefined || boot.bootId > newest)) newest = boot.bootId
     }
     return newest

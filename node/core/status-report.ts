@@ -24,7 +24,7 @@ import type { NodeConfig } from '../config/config.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/queries.ts'
-import type { Boot, Machine, QueueSummary } from '../machine/index.ts'
+import type { Boot, Machine, QueueView } from '../machine/index.ts'
 import { PAGE_BYTES } from '../machine/index.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
@@ -169,8 +169,8 @@ export class StatusReporter implements AdminSource, StatusReport {
     const nowMs = replica.wallNow()
     const { machine } = replica
     const isFresh = Math.abs(nowMs - this.#problems.atMs) < PROBLEMS_KEPT_MS
-    if (!isFresh || machine.scheduleCount <= SCHEDULES_UNCACHED_MAX) {
-      const all = machine.schedules().flatMap((schedule) => machine.scheduleProblem(schedule, nowMs) ?? [])
+    if (!isFresh || machine.schedules.count <= SCHEDULES_UNCACHED_MAX) {
+      const all = machine.schedules.all().flatMap((schedule) => machine.schedules.problemOf(schedule, nowMs) ?? [])
       this.#problems = { atMs: nowMs, all }
     }
     return this.#problems.all
@@ -213,7 +213,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
       sessions: gateway.sessions,
       adapters: this.#options.adapters(),
-      queues: replica.machine.queueCount,
+      queues: replica.machine.queues.count,
     }
   }
 
@@ -259,7 +259,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
       raft
     const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
-    const schedules = { count: machine.scheduleCount, problems: this.#scheduleProblems().map(({ kind }) => kind) }
+    const schedules = { count: machine.schedules.count, problems: this.#scheduleProblems().map(({ kind }) => kind) }
     return {
       raft: [
         {
@@ -314,31 +314,36 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
 }
 
 function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
-  const all = machine.streams().map(({ stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity }) => ({
-    name: stream,
-    messages: messageCount(partitions),
-    bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
-    delayed,
-    appended: partitions.reduce((sum, { next }) => sum + next, 0),
-    ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
-  }))
-  const { delayedRuns, segments, pages } = machine.streamTotals
-  const groups = Array.from(machine.groups(), ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {
-    return {
-      name: queue,
-      stream,
-      lag,
-      lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
-      missed,
-      blocked: Number(isBlocked),
-    }
-  })
+  const all = machine.streams
+    .allInfo()
+    .map(({ stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity }) => ({
+      name: stream,
+      messages: messageCount(partitions),
+      bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+      delayed,
+      appended: partitions.reduce((sum, { next }) => sum + next, 0),
+      ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
+    }))
+  const { delayedRuns, segments, pages } = machine.streams.totals
+  const groups = Array.from(
+    machine.streamGroups.stats(),
+    ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {
+      return {
+        name: queue,
+        stream,
+        lag,
+        lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
+        missed,
+        blocked: Number(isBlocked),
+      }
+    },
+  )
   return {
     all,
     groups,
     consumerGroups: consumerGroupMetrics(machine, nowMs),
     delayedBatches: delayedRuns,
-    waitingDeadLetters: machine.streamDeadLetters.count,
+    waitingDeadLetters: machine.streams.deadLetters.count,
     segments,
     segmentBytes: pages * PAGE_BYTES,
   }
@@ -350,7 +355,7 @@ const STEP_OFFSETS = 1_000
 function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['consumerGroups'] {
   const all: ConsumerGroupMetrics[] = []
   let offsets = 0
-  for (const rows of machine.consumerGroupStats()) {
+  for (const rows of machine.consumerGroups.stats()) {
     for (const stats of rows) {
       const { group: name, stream, lag, oldestMs = nowMs, missed = 0, read = 0, unsettled = 0, members } = stats
       all.push({
@@ -372,12 +377,12 @@ function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics[
   return all
 }
 
-function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueSummary> {
-  const results = { ...machine.resultTotals, ...traffic.results }
+function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueView> {
+  const results = { ...machine.queues.resultTotals, ...traffic.results }
   return {
-    queues: machine.queueSummaries(),
+    queues: machine.queues.all(),
     agesOf: (queues) => listings.agesOf(queues),
-    receivesOf: (queue) => machine.receivesOf(queue),
+    receivesOf: (queue) => machine.queues.receivesOf(queue),
     totals: machine.totals,
     results,
   }

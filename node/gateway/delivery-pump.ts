@@ -179,7 +179,7 @@ export class DeliveryPump {
         firstDelivery + first,
         deliveries,
         fence,
-        bindings.keepsResults(consumer),
+        bindings.queues.keepsResults(consumer),
       )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)

@@ -6,12 +6,16 @@
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { Machine } from '../machine/index.ts'
 
-export type Bindings = Pick<Machine, 'queueOf' | 'isBound' | 'keepsResults'>
+export type Bindings = Pick<Machine, 'queues'>
 
 /** Returns the delivery with its `dispatchTopic`, if it needs one. */
-export function withDispatchTopic(bindings: Bindings, consumer: number, delivery: OutgoingDelivery): OutgoingDelivery {
-  const queue = bindings.queueOf(consumer)
-  if (queue === undefined || bindings.isBound(queue, delivery.topic)) return delivery
+export function withDispatchTopic(
+  { queues }: Bindings,
+  consumer: number,
+  delivery: OutgoingDelivery,
+): OutgoingDelivery {
+  const queue = queues.queueOf(consumer)
+  if (queue === undefined || queues.isBound(queue, delivery.topic)) return delivery
   const former = delivery.deaths?.find((death) => death.queue === queue)?.topic
-  return { ...delivery, dispatchTopic: former !== undefined && bindings.isBound(queue, former) ? former : queue }
+  return { ...delivery, dispatchTopic: former !== undefined && queues.isBound(queue, former) ? former : queue }
 }

@@ -11,7 +11,7 @@ import type { Router } from './router.ts'
 export interface CoordinatorOptions {
   readonly clock: Clock
   readonly group: number
-  readonly machine: Pick<Machine, 'memberHeardMs'>
+  readonly machine: Pick<Machine, 'consumerGroups'>
   readonly router: Pick<Router, 'offerCommand'>
 }
 
@@ -69,7 +69,7 @@ export class Coordinator {
     const { group, machine, router } = this.#options
     this.#cancelReport = undefined
     for (const [member, reportedMs] of this.#heard) {
-      const heardMs = machine.memberHeardMs(member)
+      const heardMs = machine.consumerGroups.memberHeardMs(member)
       if (heardMs === undefined || heardMs !== (reportedMs ?? heardMs)) this.#heard.delete(member)
       else this.#heard.set(member, heardMs)
     }

@@ -55,7 +55,7 @@ export class FailureDetector {
   #detachLocalSessions(node: string): void {
     const { group, machine, mesh, proposer } = this.#options
     if (!mesh.down(node)) return
-    for (const { session, epoch } of machine.localAttachments(node)) {
+    for (const { session, epoch } of machine.sessions.localAttachments(node)) {
       proposer.gather(encodeNodeCommand(group, { type: 'detach', session, epoch, isNodeDown: true }))
     }
   }
@@ -72,7 +72,7 @@ export class FailureDetector {
       const sinceMs = this.#missing.get(node) ?? nowMs
       this.#missing.set(node, sinceMs)
       if (nowMs - sinceMs < graceMs) continue
-      for (const boot of machine.bootsOf()) {
+      for (const boot of machine.sessions.boots()) {
         if (boot.node !== node || boot.lost) continue
         proposer.gather(encodeNodeCommand(group, { type: 'nodeLost', node, bootId: boot.bootId }))
       }

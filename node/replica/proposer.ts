@@ -28,7 +28,7 @@ export interface ProposerOptions {
   readonly driver: Pick<RaftDriver, 'propose' | 'canPropose'>
   /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
-  readonly machine: Pick<Machine, 'appliedIndex' | 'extraCopyBytes'>
+  readonly machine: Pick<Machine, 'appliedIndex'> & { readonly streams: Pick<Machine['streams'], 'extraCopyBytes'> }
   /** Called when timestamps go back by this many milliseconds. */
   readonly onClockSetBack?: (ms: number) => void
 }
@@ -110,7 +110,7 @@ export class Proposer implements FrameInbox {
   gather(frame: Uint8Array): void {
     if (!this.#isLeading || this.#frames.bytes + frame.length > WAITING_BYTES_MAX) return
     const { clock, machine, space } = this.#options
-    const copyBytes = frame[0] === FrameKind.publish ? machine.extraCopyBytes(frame) : 0
+    const copyBytes = frame[0] === FrameKind.publish ? machine.streams.extraCopyBytes(frame) : 0
     const isShort = space.isShortFor(frame.length, copyBytes + this.#copies.bytesAbove(machine.appliedIndex))
     if (!isShort) this.#copies.add(frame, copyBytes)
     this.#frames.add(isShort ? withoutBodies(frame) : frame, clock.now())

@@ -419,7 +419,7 @@ export class Replica implements StateMachine {
   #bootRefused({ node, bootId }: Boot): void {
     const { boot, onFatal, raiseBootId } = this.#options
     if (node !== boot.node || bootId !== boot.bootId) return
-    const newest = [...this.machine.bootsOf()].find((each) => each.node === node)
+    const newest = [...this.machine.sessions.boots()].find((each) => each.node === node)
     if (!this.#registered && newest !== undefined) {
       // The data directory was emptied, and the clock is earlier than at a previous start. The rejection may arrive
       // twice, since this node resends its command.
@@ -494,7 +494,7 @@ export class Replica implements StateMachine {
 
   #register(): void {
     const { boot } = this.#options
-    for (const { node, bootId } of this.machine.bootsOf()) {
+    for (const { node, bootId } of this.machine.sessions.boots()) {
       if (node !== boot.node || bootId !== boot.bootId) continue
       this.#registered = true
       this.router.done('started')

@@ -17,7 +17,7 @@ export interface ScheduleRunnerOptions {
   /** The wall clock of the cluster, which may go back. */
   readonly wallNow: () => number
   readonly group: number
-  readonly machine: Pick<Machine, 'schedules' | 'scheduleCount' | 'scheduleProblem'>
+  readonly machine: Pick<Machine, 'schedules'>
   readonly space: Pick<FreeSpace, 'isShortFor'>
   readonly propose: (frame: Uint8Array) => void
 }
@@ -72,7 +72,7 @@ export class ScheduleRunner {
 
   /** Proposes the runs again that have had no effect, and adapts to a jump of the clock. Call about once a second. */
   check(): void {
-    if (!this.#isLeading || this.#options.machine.scheduleCount === 0) return
+    if (!this.#isLeading || this.#options.machine.schedules.count === 0) return
     this.#handled = new WeakSet()
     this.wake()
   }
@@ -101,7 +101,7 @@ export class ScheduleRunner {
     this.#isStale = false
     const nowMs = wallNow()
     let firstMs = Number.POSITIVE_INFINITY
-    for (const schedule of machine.schedules()) {
+    for (const schedule of machine.schedules.all()) {
       const { isPlanned, dueMs, requested } = schedule
       if (isPlanned && dueMs > nowMs && requested === 0 && !isPlannedAhead(schedule, nowMs))
         firstMs = Math.min(firstMs, dueMs)
@@ -139,7 +139,7 @@ export class ScheduleRunner {
     const { group, machine, space } = this.#options
     const { id, revision, runs, dueMs, definition, isPlanned, requested } = schedule
     const firing = { id, revision, run: runs + 1, dueMs }
-    const problem = machine.scheduleProblem(schedule, nowMs)?.kind
+    const problem = machine.schedules.problemOf(schedule, nowMs)?.kind
     const moveTo = (nextMs: number, fromMs: number) =>
       encodeFireFrame(group, { ...firing, nextMs, scheduledForMs: fromMs })
     const fire = (scheduledForMs: number, nextMs: number) => {

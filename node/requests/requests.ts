@@ -210,12 +210,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    */
   #tookOver(requester: number): void {
     const { replica, node } = this.#options
-    const at = replica.machine.session(requester)?.attachment
+    const at = replica.machine.sessions.get(requester)?.attachment
     if (at?.node === node) return this.#parked.attached(at)
     // Only an up-to-date replica can distinguish a requester that has left from one that is still to arrive.
     replica.barrier().then(
       () => {
-        const to = replica.machine.session(requester)?.attachment
+        const to = replica.machine.sessions.get(requester)?.attachment
         if (to !== undefined) this.#forward(to)
       },
       () => {},
@@ -245,7 +245,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   #attachmentsOfHeld(): Attachment[] {
     const { machine } = this.#options.replica
     const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])
-    return [...sessions].flatMap((session) => machine.session(session)?.attachment ?? [])
+    return [...sessions].flatMap((session) => machine.sessions.get(session)?.attachment ?? [])
   }
 
   /** Forwards everything that this node holds for a session to the node where it is attached. */
@@ -268,7 +268,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const hasLeft = this.#handover.stageOf(node) > 0
     this.#handover.lost(node)
     for (const [requester, request, waiting] of this.#waiting.filter((each) => each.node === node)) {
-      const responder = this.#options.replica.machine.session(waiting.responder)
+      const responder = this.#options.replica.machine.sessions.get(waiting.responder)
       const at = responder?.attachment?.node ?? ''
       if (responder !== undefined && (hasLeft || (at !== '' && at !== node))) waiting.node = at
       else this.#lost(requester, request, `the responder's node ${node} cannot be reached`)
@@ -289,14 +289,14 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Tracks a responder that is already detached, since no further effect will report that. */
   #watch(responder: number): void {
     const { machine } = this.#options.replica
-    if (responder === 0 || machine.session(responder)?.attachment !== undefined) return
+    if (responder === 0 || machine.sessions.get(responder)?.attachment !== undefined) return
     this.#absent.detached(responder, this.#isOver(responder))
   }
 
   /** Whether the session has ended. False for a session that this replica has not applied yet. */
   #isOver(session: number): boolean {
     const { machine } = this.#options.replica
-    return machine.session(session) === undefined && entryIndexOf(session) <= machine.appliedIndex
+    return machine.sessions.get(session) === undefined && entryIndexOf(session) <= machine.appliedIndex
   }
 
   #problem(session: ClientSession, [, topic, timeoutMs, message]: RequestItem): [ErrorCode, string] | undefined {
@@ -348,8 +348,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     waiting.retryUntilMs ??= nowMs + Math.min(RESPONDER_WAIT_MS, RESPONDER_WAIT_SHARE * (waiting.expiresMs - nowMs))
     if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
     // The responders that are attached have temporarily rejected the request, or their node is about to stop.
-    if (machine.listeners(waiting.topic).length > 0) return true
-    return machine.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
+    if (machine.sessions.listeners(waiting.topic).length > 0) return true
+    return machine.sessions.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
   }
 
   #retryHeld(requester: number, request: number, waiting: Waiting): boolean {
@@ -390,7 +390,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     // A node that has only just started does not know yet where the requester is.
     if (!ready) return true
     if (this.#isOver(requester)) return false
-    return epoch !== undefined || this.#arrivedMs.has(requester) || machine.session(requester)?.attachment === undefined
+    return (
+      epoch !== undefined || this.#arrivedMs.has(requester) || machine.sessions.get(requester)?.attachment === undefined
+    )
   }
 
   #finish(reply: PeerReply): void {
@@ -417,7 +419,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    */
   #follow(reply: PeerReply): boolean {
     const { replica, node } = this.#options
-    const at = replica.machine.session(reply.requester)?.attachment
+    const at = replica.machine.sessions.get(reply.requester)?.attachment
     if (at === undefined || at.node === node || at.epoch <= (reply.epoch ?? 0)) return false
     this.#out.reply(at.node, { ...reply, epoch: at.epoch })
     return true
@@ -484,7 +486,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Sends a reply to its requester's new node if that is known. Otherwise parks it. */
   unsentReply(unreached: string, reply: PeerReply): void {
-    const at = this.#options.replica.machine.session(reply.requester)?.attachment
+    const at = this.#options.replica.machine.sessions.get(reply.requester)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {
       return this.reply(at.node, { ...reply, epoch: at.epoch })
     }

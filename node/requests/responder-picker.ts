@@ -31,7 +31,7 @@ export class ResponderPicker {
    * random non-negative integer.
    */
   pick(waiting: Waiting, drawn: number, nowMs: number): Attachment | undefined {
-    const listeners = this.#machine.listeners(waiting.topic)
+    const listeners = this.#machine.sessions.listeners(waiting.topic)
     if (listeners.length === 0) return undefined
     if (!this.#handover.isAnyStopping && !waiting.wasRefused) return this.#rotationOf(listeners).rounds.next(drawn).to
     const willing = listeners.filter(({ to }) => {
@@ -42,7 +42,7 @@ export class ResponderPicker {
 
   /** Whether the session responds to the topic, as far as this replica knows. */
   responds(session: number, topic: string): boolean {
-    const listeners = this.#machine.listeners(topic)
+    const listeners = this.#machine.sessions.listeners(topic)
     return listeners.length > 0 && this.#rotationOf(listeners).sessions.has(session)
   }
 

@@ -60,7 +60,7 @@ export class Responders {
     }
     const refuse = () =>
       requests.reply(origin, { requester, request: request.request, nonce, message: null, unseen: true })
-    const at = machine.session(responder)?.attachment
+    const at = machine.sessions.get(responder)?.attachment
     if (machine.appliedIndex < entryIndexOf(epoch)) {
       const expiresMs = clock.now() + BEHIND_MS
       const arrive = () => this.deliver(origin, request)

@@ -16,8 +16,9 @@ import {
   envelopeDestination,
   type FeedPlan,
   isInSpans,
-  type Machine,
   matchesAny,
+  type StreamGroupsView,
+  type StreamsView,
   spanAround,
 } from '../machine/index.ts'
 import type { GroupFeeder } from '../replica/ports.ts'
@@ -36,7 +37,10 @@ const GROUPS_PER_TURN = 64
 export interface FeederOptions {
   readonly clock: Clock
   readonly group: number
-  readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf' | 'streamDeadLetters' | 'planCopies'>
+  readonly machine: {
+    readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planFeed' | 'cursorOf'>
+    readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
+  }
   /** Builds one frame for each dead letter of the plan, in order, until the frames reach `bytesMax`. */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read'>
@@ -74,7 +78,8 @@ export class Feeder implements GroupFeeder {
 
   check(): void {
     const { machine } = this.#options
-    if (this.#isLeading) for (const id of [...machine.groupIds(), ...machine.streamDeadLetters.streamIds]) this.wake(id)
+    if (this.#isLeading)
+      for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
   }
 
   wake(id: number): void {
@@ -91,9 +96,9 @@ export class Feeder implements GroupFeeder {
       // A Set is iterated in the order of insertion, including what is added meanwhile.
       for (const id of this.#due) {
         this.#due.delete(id)
-        const plan = this.#options.machine.planFeed(id)
+        const plan = this.#options.machine.streamGroups.planFeed(id)
         if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
-        if (this.#options.machine.streamDeadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
+        if (this.#options.machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
         if (++this.#checked % GROUPS_PER_TURN === 0)
           await new Promise<void>((resolve) => this.#options.clock.defer(resolve))
       }
@@ -111,7 +116,7 @@ export class Feeder implements GroupFeeder {
     if (read === undefined || !this.#isLeading) return
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {
-      const cursor = machine.cursorOf(plan.queue, plan.partition)
+      const cursor = machine.streamGroups.cursorOf(plan.queue, plan.partition)
       return cursor?.revision !== plan.revision || cursor.offset >= next
     })
   }
@@ -119,12 +124,12 @@ export class Feeder implements GroupFeeder {
   async #copyDeadLetters(id: number): Promise<void> {
     const { copies, group, machine, space } = this.#options
     if (space.isShortFor(FEED_BYTES_MAX)) return
-    const plan = machine.planCopies(id, FEED_DEAD_LETTERS_MAX)!
+    const plan = machine.streams.planCopies(id, FEED_DEAD_LETTERS_MAX)!
     const frames = await copies.framesOf(group, plan, FEED_BYTES_MAX)
     const last = plan.letters[frames.length - 1]
     if (last === undefined || !this.#isLeading) return
     await this.#propose(frames, () => {
-      const first = machine.streamDeadLetters.of(id)?.messages.first
+      const first = machine.streams.deadLetters.of(id)?.messages.first
       return first === undefined || byOrder(first, last) > 0
     })
   }

@@ -24,7 +24,7 @@ export const SCRUB_PAUSE_MS = 3_600_000
 export interface ScrubberOptions {
   readonly clock: Clock
   readonly random: () => number
-  readonly machine: Pick<Machine, 'segments' | 'appliedIndex'>
+  readonly machine: Pick<Machine, 'streams' | 'appliedIndex'>
   readonly log: Pick<GroupLog, 'verify'>
   readonly pages: Pick<PageStore, 'read' | 'writtenOf' | 'markIntact' | 'markLostRuns'>
   readonly signal: AbortSignal
@@ -37,7 +37,7 @@ export async function scrub(options: ScrubberOptions): Promise<void> {
   const start = random()
   while (!signal.aborted) {
     await scrubLog(options)
-    const segments = options.machine.segments()
+    const segments = options.machine.streams.segments()
     const first = Math.floor(start * segments.length)
     for (const segment of [...segments.slice(first), ...segments.slice(0, first)]) await scrubFile(options, segment)
     await pause(clock, SCRUB_PAUSE_MS, signal)

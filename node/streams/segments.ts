@@ -45,7 +45,7 @@ export interface StreamSegmentsOptions
     Pick<SealerOptions, 'entries' | 'onProgress' | 'onStallEnded'> {
   readonly own: string
   readonly random: () => number
-  readonly machine: Pick<Machine, 'segments' | 'streams' | 'streamTotals' | 'appliedIndex'>
+  readonly machine: Pick<Machine, 'streams' | 'appliedIndex'>
   /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
   /**
@@ -88,8 +88,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const onLost = ({ segment }: Seal) => this.pages.markLostRuns(segment.name)
     this.#sealer = new Sealer({ ...options, pages: this.pages, others, isAlone, onWrongSize, onLost, onFatal })
     this.reader = new SegmentReader(this.pages, (segment) => this.#sealer.reach(segment))
-    this.#pages = machine.streamTotals.pages
-    for (const { name, pages } of machine.segments()) this.pages.markWritten(name, pages)
+    this.#pages = machine.streams.totals.pages
+    for (const { name, pages } of machine.streams.segments()) this.pages.markWritten(name, pages)
   }
 
   /** The files are closed after the stop, which fails the calls that still run. */
@@ -139,16 +139,16 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   /** The disk space that is needed to seal all unsealed messages, before the log can release them. */
   get unsealedBytes(): number {
-    const { tailBytes, delayedBytes, delayedRuns } = this.#options.machine.streamTotals
+    const { tailBytes, delayedBytes, delayedRuns } = this.#options.machine.streams.totals
     return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRuns + this.#sealer.bytes
   }
 
   /** Checks that the files are as long as the checkpoint says. No page is read. */
   start(): void {
     const { machine } = this.#options
-    if (machine.streams().length === 0) return
+    if (machine.streams.allInfo().length === 0) return
     this.#startUpkeep()
-    this.#checkSizes(machine.segments()).catch(this.#onFatal)
+    this.#checkSizes(machine.streams.segments()).catch(this.#onFatal)
   }
 
   stop(): void {
@@ -164,12 +164,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   takeFreedBytes(): number {
     const before = this.#pages
-    this.#pages = this.#options.machine.streamTotals.pages
+    this.#pages = this.#options.machine.streams.totals.pages
     return Math.max(0, before - this.#pages) * PAGE_BYTES
   }
 
   hold(): { isWritten(): boolean; release(): void } {
-    const segments = this.#options.machine.segments()
+    const segments = this.#options.machine.streams.segments()
     this.#held.add(segments)
     return { isWritten: this.#sealer.barrier(), release: () => void this.#held.delete(segments) }
   }
@@ -207,7 +207,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   checkpointed(): void {
-    if (this.#stopSweeping === undefined && this.#options.machine.streams().length > 0) this.#startUpkeep()
+    if (this.#stopSweeping === undefined && this.#options.machine.streams.allInfo().length > 0) this.#startUpkeep()
     this.#maySweep = true
     this.#sweep().catch(this.#onFatal)
   }
@@ -227,7 +227,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, request } = this.#options
     // Without segments, the member may run a release that does not know the query.
-    if (machine.streamTotals.segments === 0) return 0
+    if (machine.streams.totals.segments === 0) return 0
     if (member === own) return this.incomplete
     if (!isConnected(member)) return 0
     const timeout = new AbortController()
@@ -296,7 +296,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async #reclaim(): Promise<boolean> {
     const { backedUp, machine } = this.#options
     if (this.#ahead !== undefined) await this.#list()
-    const unused = this.#namesOutside([this.#ahead ?? machine.segments(), [...backedUp()], ...this.#held])
+    const unused = this.#namesOutside([this.#ahead ?? machine.streams.segments(), [...backedUp()], ...this.#held])
     await Promise.all(unused.map((name) => this.pages.remove(name)))
     return unused.length > 0
   }
@@ -316,12 +316,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async #sweep(): Promise<void> {
     const { machine, pinned } = this.#options
     for (const name of this.#wrongSizes.keys()) {
-      if (!machine.segments().some((segment) => segment.name === name)) this.#wrongSizes.delete(name)
+      if (!machine.streams.segments().some((segment) => segment.name === name)) this.#wrongSizes.delete(name)
     }
     if (!this.#maySweep) return
     await this.#list()
     if (this.#staged !== undefined && machine.appliedIndex >= this.#staged.index) this.#staged = undefined
-    const needed = [machine.segments(), [...pinned()], this.#staged?.segments ?? [], ...this.#held]
+    const needed = [machine.streams.segments(), [...pinned()], this.#staged?.segments ?? [], ...this.#held]
     const unused = this.#namesOutside(needed).filter((name) => !this.#sealer.isPending(name, Infinity))
     await Promise.all(unused.map((name) => this.pages.remove(name)))
   }

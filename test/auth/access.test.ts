@@ -22,23 +22,19 @@ function hashOf(password: string): Promise<string> {
 class Users implements UserDirectory {
   readonly all = new Map<string, KnownUser>()
 
-  get userCount(): number {
+  get count(): number {
     return this.all.size
   }
 
-  users(): KnownUser[] {
-    return [...this.all.values()]
-  }
-
-  user(name: string): KnownUser | undefined {
+  get(name: string): KnownUser | undefined {
     return this.all.get(name)
   }
 
-  userWithToken(digest: string): KnownUser | undefined {
+  withToken(digest: string): KnownUser | undefined {
     return [...this.all.values()].find(({ tokens }) => [...tokens.values()].includes(digest))
   }
 
-  userWithAccessKey(id: string): KnownUser | undefined {
+  withAccessKey(id: string): KnownUser | undefined {
     return [...this.all.values()].find(({ accessKeys }) => accessKeys.has(id))
   }
 

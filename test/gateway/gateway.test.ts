@@ -427,11 +427,11 @@ describe('a gateway whose machine was restored', () => {
     client.close()
     await turn()
     await scene.commit({ missed: true })
-    const [{ session } = { session: 0 }] = scene.world.machine.sessionsOf('n1', 1)
+    const [{ session } = { session: 0 }] = scene.world.machine.sessions.attachedTo('n1', 1)
     expect(session).toBeGreaterThan(0)
     await scene.jump()
     await scene.commit()
-    expect(scene.world.machine.session(session)?.attachment).toBeUndefined()
+    expect(scene.world.machine.sessions.get(session)?.attachment).toBeUndefined()
   })
 
   it('gives a session whose attachment it missed to the socket that asked for it', async () => {
@@ -444,7 +444,7 @@ describe('a gateway whose machine was restored', () => {
     scene.router.lead('n1')
     await scene.commit()
     expect(client.kinds).toEqual(['welcome'])
-    expect(scene.world.machine.session(client.session)?.attachment).toBeDefined()
+    expect(scene.world.machine.sessions.get(client.session)?.attachment).toBeDefined()
   })
 
   it('then also sends such a session the deliveries that it got since', async () => {

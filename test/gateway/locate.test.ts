@@ -77,7 +77,7 @@ describe('locate', () => {
     client.control({ type: 'setSchedule', schedule: 'tick', everyMs: 1000, queue: 'q', message: 'AAE=' })
     const message = { destination: '#q', bytes: Uint8Array.of(0, 1), attributes: {} }
     for (let i = 0; i < 200; i++) {
-      const { id, revision, runs, dueMs, isPlanned } = world.machine.schedule('tick')!
+      const { id, revision, runs, dueMs, isPlanned } = world.machine.schedules.get('tick')!
       const times = { dueMs, scheduledForMs: dueMs, nextMs: dueMs + 1000 }
       world.advance(2000)
       world.apply({
@@ -90,7 +90,7 @@ describe('locate', () => {
       })
       if (runs === 0) client.control({ type: 'purgeQueue', queue: 'q' })
     }
-    const session = world.machine.schedule('tick')!.id
+    const session = world.machine.schedules.get('tick')!.id
     expect(await locate({ session, sequence: 1 })).toEqual([])
     expect(reads.length).toBeLessThan(30)
     expect(await locate({ session, sequence: 2 })).toEqual([2])

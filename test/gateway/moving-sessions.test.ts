@@ -398,7 +398,7 @@ describe('a request to a responder that has moved', () => {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
     const [first, second] = [cluster.responder('n2'), cluster.responder('n3')]
-    const { listener } = cluster.world.machine.listeners('a').find(({ session }) => session === first.session)!
+    const { listener } = cluster.world.machine.sessions.listeners('a').find(({ session }) => session === first.session)!
     first.control({ type: 'unlisten', listener })
     cluster.catchUp('n1')
     // This number picks the first responder.

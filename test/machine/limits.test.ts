@@ -31,7 +31,7 @@ describe('what the whole cluster may have', () => {
     client.control({ type: 'declareQueue', queue: 'q' })
     const bind = (i: number) => ({ type: 'bind', queue: 'q', pattern: `p.${i}` }) as const
     giveAll(world, client, limits.bindingsPerQueueMax, bind)
-    expect(world.machine.queueStats('q')!.bindings).toHaveLength(limits.bindingsPerQueueMax)
+    expect(world.machine.queues.stats('q')!.bindings).toHaveLength(limits.bindingsPerQueueMax)
     expect(codeOf(client.control(bind(-1)))).toBe('LimitExceeded')
 
     const consume = (prefetch: number) => ({ type: 'consume', queue: 'q', prefetch, visibilityTimeoutMs: 1 }) as const
@@ -99,7 +99,7 @@ describe('what the whole cluster may have', () => {
     const consume = { type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1000 } as const
     for (let left = limits.consumersMax; left > 0; left -= 1000) giveAll(world, world.open(), 1000, () => consume)
     expect(codeOf(first.control(consume))).toBe('LimitExceeded')
-    const [session] = [...world.machine.sessionsOf('n1')].filter(({ consumers }) => consumers > 0)
+    const [session] = [...world.machine.sessions.attachedTo('n1')].filter(({ consumers }) => consumers > 0)
     world.node({ type: 'detach', session: session!.session, epoch: session!.attachment!.epoch })
     world.advance(60_000)
     expect(codeOf(first.control(consume))).toBe('ok')
@@ -127,7 +127,7 @@ describe('what the whole cluster may have', () => {
     expect(world.node({ ...open, node: 'another', bootId: 1 })).toMatchObject([
       { type: 'attachRefused', code: 'LimitExceeded' },
     ])
-    expect([...world.machine.bootsOf()]).toHaveLength(NODES_MAX)
+    expect([...world.machine.sessions.boots()]).toHaveLength(NODES_MAX)
   })
 
   it('of outcomes is bounded over all sessions, and leaves each of them a few', () => {
@@ -154,7 +154,8 @@ describe('what the whole cluster may have', () => {
     const rest = last.publishAt(OUTCOMES_RESERVED + 2, ...bad(4000))
     const entry = entryOf(world.timeMs, [encodeFrame(rest)])
     expect(twin.apply(world.entries.length + 1, 1, entry)).toEqual(world.applyBytes(entry))
-    const next = () => world.apply(last.publishAt(world.machine.session(last.session)!.lastSequence + 1, ...bad(1)))
+    const next = () =>
+      world.apply(last.publishAt(world.machine.sessions.get(last.session)!.lastSequence + 1, ...bad(1)))
     expect(typesOf(next())).toEqual(['confirm', 'gap'])
     clients[1]!.detach()
     world.advance(60_000)
@@ -183,7 +184,8 @@ describe('a queue that is full', () => {
     const max = limits.queueMessagesMax
     publishFrames(world, client, 'a.x', Math.floor(max / limits.frameMessagesMax))
     client.publish(...new Array<string>((max % limits.frameMessagesMax) - 1).fill('a.x'))
-    const ready = () => [world.machine.queueStats('q')!, world.machine.queueStats('other')!].map(({ ready: r }) => r)
+    const ready = () =>
+      [world.machine.queues.stats('q')!, world.machine.queues.stats('other')!].map(({ ready: r }) => r)
     expect(ready()).toEqual([max - 101, 0])
     const first = client.sequence
     const effects = client.publish('a.b', 'a.b', 'c.b', 'a.x', 'a.b')
@@ -263,7 +265,7 @@ describe('the publishes of one entry', () => {
     ])
     expect(typesOf(world.apply(frame))).toEqual(['confirm'])
     expect(world.machine.totals.published).toBe(2000)
-    expect(world.machine.queueStats('q7')).toMatchObject({ ready: 2000 })
+    expect(world.machine.queues.stats('q7')).toMatchObject({ ready: 2000 })
   })
 
   it('are few for a run of one topic, however long', () => {

@@ -79,8 +79,8 @@ describe('the references of a state', () => {
             continue
           }
           expect(references.tracksMessages).toBe(true)
-          for (const name of machine.queueNames()) {
-            const { indexes, positions } = machine.peek(name, 1_000)!
+          for (const name of machine.queues.names()) {
+            const { indexes, positions } = machine.queues.peek(name, 1_000)!
             for (const [row, index] of indexes.entries()) {
               const runs = references.messages(index)
               expect(runs.some(([at, count]) => positions[row]! >= at && positions[row]! < at + count)).toBe(true)

@@ -63,8 +63,8 @@ it('After any log, the timers of a cluster that has lost its clients end', () =>
         }
       }),
     )
-    expect(machine.session(session)?.lastSequence).toBe(overrides.length)
-    for (const { node, bootId } of [...machine.bootsOf()])
+    expect(machine.sessions.get(session)?.lastSequence).toBe(overrides.length)
+    for (const { node, bootId } of [...machine.sessions.boots()])
       apply(machine.timeMs, { kind: 'node', command: { type: 'nodeLost', node, bootId } })
     for (let i = 0; i < ENTRIES_MAX && Number.isFinite(nextMs()); i++)
       apply(Math.max(machine.timeMs, Math.ceil(nextMs())))

@@ -18,7 +18,7 @@ async function stamped(version: number, lastWallMs: number, shownMs: readonly nu
   const reported: number[] = []
   let wallMs = 0
   const proposer = new Proposer({
-    machine: { appliedIndex: 0, extraCopyBytes: () => 0 },
+    machine: { appliedIndex: 0, streams: { extraCopyBytes: () => 0 } },
     clock,
     wallNow: () => wallMs,
     group: 0,

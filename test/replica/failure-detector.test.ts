@@ -37,7 +37,7 @@ function scene(version = 5) {
       await clock.advance(1_000)
     }
   }
-  const released = () => ['local', 'remote'].filter((name) => world.machine.queueStats(name)!.ready === 1)
+  const released = () => ['local', 'remote'].filter((name) => world.machine.queues.stats(name)!.ready === 1)
   return { remote: remote!, peer, watch, pass, released }
 }
 
@@ -84,5 +84,5 @@ it('a node that is only silent keeps the messages of all its clients for the gra
 it('a gateway reports to the cluster that a client runs in its process', async () => {
   const node = new GatewayAndMachine()
   await node.connect()
-  expect([...node.world.machine.localAttachments('n1')]).toMatchObject([{ node: 'n1' }])
+  expect([...node.world.machine.sessions.localAttachments('n1')]).toMatchObject([{ node: 'n1' }])
 })

@@ -71,7 +71,7 @@ describe('the proposer', () => {
     wallMs = 50_000
     isFull = false
     proposer = new Proposer({
-      machine: { appliedIndex: 0, extraCopyBytes: () => 0 },
+      machine: { appliedIndex: 0, streams: { extraCopyBytes: () => 0 } },
       clock,
       wallNow: () => wallMs,
       group: 0,

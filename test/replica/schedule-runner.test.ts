@@ -27,8 +27,8 @@ it('A schedule with a long backlog runs its latest 1,000 due times, and does not
     propose(frame) {
       world.applyBytes(entryOf(world.timeMs, [frame], nowMs))
       runs.push(
-        machine
-          .schedules()
+        machine.schedules
+          .all()
           .map((each) => each.runs)
           .join(' '),
       )
@@ -38,7 +38,7 @@ it('A schedule with a long backlog runs its latest 1,000 due times, and does not
   runner.start()
   for (let turn = 0; turn < 10_000 && deferred.length > 0; turn++) deferred.shift()!()
   expect([runs.find((each) => each !== '0 0'), runs.at(-1)]).toEqual(['0 1', '1000 1'])
-  expect(machine.schedule('behind')).toMatchObject({ lastDueMs: nowMs, dueMs: nowMs + 1000 })
+  expect(machine.schedules.get('behind')).toMatchObject({ lastDueMs: nowMs, dueMs: nowMs + 1000 })
 })
 
 const HOUR = 3_600_000
@@ -104,11 +104,11 @@ it('A skipped run leaves its body out of the log, and is not skipped if a queue 
   configure('r')
   apply(frame)
   expect(at(2 * HOUR)).toMatchObject({ runs: 2, skipped: 1 })
-  expect(machine.queueFigures('r')!.ready).toBe(1)
+  expect(machine.queues.statsWithoutBindings('r')!.ready).toBe(1)
 })
 
 it('A rule that the leader cannot read waits for another leader, and is reported', () => {
   const { at, machine, startMs } = leading({ cron: '@daily', timeZone: 'Europe/Atlantis' })
   expect(at(HOUR).problem).toBe('unreadable')
-  expect(machine.schedule('s')).toMatchObject({ isPlanned: false, dueMs: startMs })
+  expect(machine.schedules.get('s')).toMatchObject({ isPlanned: false, dueMs: startMs })
 })

@@ -67,7 +67,7 @@ it('the router writes only the first burst twice for a client that keeps 16,000 
   })
   router.lead('n1')
   router.open(client.session, client.epoch)
-  const applied = () => world.machine.session(client.session)!.lastSequence
+  const applied = () => world.machine.sessions.get(client.session)!.lastSequence
   let written = 0
   for (let round = 0; round < 100 && applied() < 100_000; round++) {
     client.seen = applied()

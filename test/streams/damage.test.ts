@@ -26,7 +26,7 @@ async function sealedOn(nodes: number, prepare: (world: Replicas) => void = () =
   prepare(world)
   world.publishEach(SIZES)
   await world.sealed()
-  const segment = world.machine.segments()[0]!
+  const segment = world.machine.streams.segments()[0]!
   const [n1, n2, n3] = world.nodes as [Replica, Replica, Replica]
   /** The bodies of the segment, without the runs that have a part in these pages. */
   const without = (...pages: number[]) => {
@@ -139,7 +139,7 @@ it('An intact page in the wrong place or the wrong file counts as damaged', asyn
   const expected = without(0, 3)
   world.publishEach([30_000, 100])
   await world.sealed()
-  const [file, other] = [n1.file(segment), n1.file(world.machine.segments().at(-1)!)]
+  const [file, other] = [n1.file(segment), n1.file(world.machine.streams.segments().at(-1)!)]
   file.copyWithin(3 * PAGE_BYTES, 4 * PAGE_BYTES, 5 * PAGE_BYTES)
   file.set(other.subarray(0, PAGE_BYTES))
   expect(await bodies(n1.read(segment))).toEqual(expected)
@@ -163,7 +163,7 @@ describe('a page that this node lacks', () => {
     const open = n1.disk.open.bind(n1.disk)
     const unreadable = () => Promise.reject(Object.assign(new Error('EIO'), { code: 'EIO' }))
     n1.disk.open = async (...file) => ({ ...(await open(...file)), read: unreadable })
-    const segment = world.machine.segments()[0]!
+    const segment = world.machine.streams.segments()[0]!
     expect(await bodies(n1.read(segment))).toEqual([bodyOf(2, 300_000)])
     expect(n1.segments.pages.counts.repaired).toBeGreaterThanOrEqual(segment.pages)
   })
@@ -190,7 +190,7 @@ describe('a page that this node lacks', () => {
     n1.isConnected = false
     await world.pass(2 * ENTRY_WAIT_MS)
     n1.isConnected = true
-    const segment = world.machine.segments()[0]!
+    const segment = world.machine.streams.segments()[0]!
     await expect(n1.read(segment)).rejects.toMatchObject({ code: 'Overloaded' })
     release()
     await world.sealed()
@@ -269,7 +269,7 @@ describe('a run that the log lacks at its seal', () => {
       replaced.set(entry.index, { ...entry, data: compactEntry(entry.data, [[1, 1]]) })
     world.publishEach(SIZES)
     await world.sealed()
-    expect(await bodies(n1.read(world.machine.segments()[0]!))).not.toContain(undefined)
+    expect(await bodies(n1.read(world.machine.streams.segments()[0]!))).not.toContain(undefined)
     expect(n1.segments.pages.counts.repaired).toBe(0)
   })
 
@@ -320,7 +320,7 @@ describe('a run that the log lacks at its seal', () => {
       n1.lacks.add(FIRST_INDEX + 1)
       world.publishEach([PAYLOAD_BYTES - 59 - left, 5_000, 8_000])
       await world.sealed()
-      const segment = world.machine.segments()[0]!
+      const segment = world.machine.streams.segments()[0]!
       const lost = new LostMessages()
       for (const page of pagesFrom(0, segment)) lost.add(page, n1.file(segment).subarray(page * PAGE_BYTES), [true])
       expect([left, lost.count]).toEqual([left, 1])

@@ -52,11 +52,8 @@ it('Many groups are checked over several event-loop turns', async () => {
     clock: systemClock,
     group: 0,
     machine: {
-      groupIds: () => ids.values(),
-      planFeed: (id) => void checked.push(id),
-      cursorOf: () => undefined,
-      planCopies: () => undefined,
-      streamDeadLetters: { count: 0, streamIds: [], of: () => undefined },
+      streamGroups: { ids: () => ids.values(), planFeed: (id) => void checked.push(id), cursorOf: () => undefined },
+      streams: { planCopies: () => undefined, deadLetters: { count: 0, streamIds: [], of: () => undefined } },
     },
     copies: { framesOf: () => expect.unreachable() },
     reader: { read: () => expect.unreachable() },

@@ -71,7 +71,7 @@ it('Sealed messages are read by offset and by time as they were in the log, from
       if (waits) await world.sealed()
     }
     world.advance(10)
-    for (const segment of world.machine.segments()) {
+    for (const segment of world.machine.streams.segments()) {
       const expected = inLog(world, segment)
       // The first read finds the sealer at work, and waits for it.
       expect(await node!.read(segment, segment.first, bytesMax, countMax)).toEqual(expected)
@@ -94,7 +94,7 @@ it('Sealed messages are read by offset and by time as they were in the log, from
       }
     }
     expect(node!.names).toEqual(
-      world.machine
+      world.machine.streams
         .segments()
         .map(({ name }) => name)
         .sort(),
@@ -114,7 +114,7 @@ it.each([
     world.publish([
       { ...envelope, size: 2 * PAYLOAD_BYTES - RECORD_HEADER_BYTES - 4 - Buffer.byteLength(texts) + more },
     ])
-    const [segment] = world.machine.segments()
+    const [segment] = world.machine.streams.segments()
     expect(segment!.pages).toBe(2 + more)
     expect(await world.nodes[0]!.read(segment!)).toEqual(inLog(world, segment!))
   }
@@ -123,7 +123,7 @@ it.each([
 it('A seal that is larger than the buffer of the sealer is written in parts', async () => {
   const world = new Replicas({ segmentBytes: 4 << 20 })
   world.publishEach([100, 1_200_000, 100])
-  const [segment] = world.machine.segments()
+  const [segment] = world.machine.streams.segments()
   expect(segment!.pages).toBeGreaterThan(256)
   expect(await world.nodes[0]!.read(segment!)).toEqual(inLog(world, segment!))
 })
@@ -138,7 +138,7 @@ it('The name and the bytes of a segment file do not change', async () => {
   world.nodes[0]!.lacks.add(lost)
   world.publishEach([9_000, FULL_PAGE, 5_000, 4_000])
   await world.sealed()
-  const [segment] = world.machine.segments()
+  const [segment] = world.machine.streams.segments()
   const hash = createHash('sha256').update(world.nodes[0]!.file(segment!)).digest('hex')
   expect([segment!.name, segment!.pages, hash]).toEqual([
     '8192-0-0-1700000001003.seg',

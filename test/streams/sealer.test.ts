@@ -50,7 +50,7 @@ it.each([0, 100, 199])('A read of segment %i waits for few of the 200 that wait 
   const first = world.client.sequence
   world.publishEach(new Array(200).fill(20_000))
   const { isWritten } = node.segments.hold()
-  const [message] = await node.read(world.machine.segments()[number]!)
+  const [message] = await node.read(world.machine.streams.segments()[number]!)
   expect([message!.body === bodyOf(first + number, 20_000), isWritten()]).toEqual([true, false])
   expect(writes.length).toBeLessThan(30)
   await world.sealed()
@@ -61,9 +61,10 @@ it('Seals that were written early for a reader do not stand in for older ones th
   const world = new Replicas()
   const node = world.nodes[0]!
   world.publishEach(new Array(41).fill(20_000))
-  const [{ isWritten }, older] = [node.segments.hold(), world.machine.segments()]
+  const [{ isWritten }, older] = [node.segments.hold(), world.machine.streams.segments()]
   world.publishEach(new Array(40).fill(20_000))
-  for (const segment of world.machine.segments().slice(41)) void node.segments.reader.read(segment, segment.first, 1, 1)
+  for (const segment of world.machine.streams.segments().slice(41))
+    void node.segments.reader.read(segment, segment.first, 1, 1)
   await world.pass(60_000, isWritten)
   expect(older.filter(({ name }) => !node.names.includes(name))).toEqual([])
 })
@@ -97,7 +98,7 @@ it.each(['ENOSPC', 'EDQUOT'])('A write that fails with %s raises an alarm, and i
   node.disk.failNext('write', code)
   world.publishEach([5_000])
   const { isWritten } = segments.hold()
-  const segment = world.machine.segments()[0]!
+  const segment = world.machine.streams.segments()[0]!
   await expect(node.read(segment)).rejects.toMatchObject({ code: 'Overloaded' })
   expect([isWritten(), segments.pages.lacksSpace, node.errors]).toEqual([
     false,
@@ -124,7 +125,7 @@ it('A repair without disk space serves its readers, and writes the pages later',
   const node = world.nodes[0]!
   world.publishEach([5_000])
   await world.sealed()
-  const segment = world.machine.segments()[0]!
+  const segment = world.machine.streams.segments()[0]!
   node.disk.lose(`/streams/${segment.name}`)
   node.disk.free = 0
   expect((await node.read(segment))[0]!.body).toHaveLength(5_000)
@@ -170,7 +171,7 @@ describe('the file of a segment that has left the state', () => {
 
   it('stays while a pinned checkpoint names it, and then goes without another checkpoint', async () => {
     const { world, node, remove, filesLater } = await withOneSegment()
-    node.pinned = world.machine.segments()
+    node.pinned = world.machine.streams.segments()
     remove()
     node.segments.checkpointed()
     expect(await filesLater()).toBe(1)

@@ -13,7 +13,7 @@ function sealing(retention: RetentionLimits, segmentBytes: number, given?: World
   const fill = (count: number, everyMs = 0) => {
     for (let i = 0; i < count; i++, world.timeMs += everyMs) publish([1_000])
   }
-  return { ...scene, fill, segments: () => world.machine.segments() }
+  return { ...scene, fill, segments: () => world.machine.streams.segments() }
 }
 
 const lengthOf = ({ first, next }: StreamSegment) => next - first
@@ -76,7 +76,7 @@ describe('a segment has at most a tenth of the retention', () => {
     expect(held().first).toBe(3)
     runTimers()
     expect(held()).toEqual({ first: 16, next: 16, bytes: 0 })
-    expect(world.machine.streamTotals).toMatchObject({ segments: 0, pages: 0, tailBytes: 0 })
+    expect(world.machine.streams.totals).toMatchObject({ segments: 0, pages: 0, tailBytes: 0 })
   })
 })
 

@@ -22,7 +22,7 @@ it('A group is fed only the committed messages of segments, and waits there befo
   send(1, { size: 15 })
   send(1, { size: 9000 })
   await world.sealed()
-  expect(world.machine.segments().at(-1)!.next).toBe(9)
+  expect(world.machine.streams.segments().at(-1)!.next).toBe(9)
 
   client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
   client.consume('s.g')

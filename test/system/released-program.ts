@@ -72,9 +72,25 @@ async function load(): Promise<Program> {
   }
 }
 
-/** Releases up to 0.3.0 call the core's replica `group`. */
+/**
+ * Gives the core of a release the present names for what the simulators read. Releases up to 0.3.0 call the core's
+ * replica `group`, and their machine has methods in place of views.
+ */
 export function withReplica<Core extends NodeCore>(core: Core): Core {
-  return Object.assign(core, { replica: core.replica ?? (core as { group?: unknown }).group })
+  if (core.replica !== undefined) return core
+  const replica = (core as { group?: unknown }).group as { machine: Record<string, (...args: unknown[]) => unknown> }
+  const { machine } = replica
+  const method = (name: string) => (argument?: unknown) => machine[name]!(argument)
+  Object.assign(machine, {
+    queues: {
+      stats: method('queueStats'),
+      names: method('queueNames'),
+      deadLetters: method('deadLetters'),
+      kindOf: method('kindOf'),
+    },
+    sessions: { get: method('session'), attachedTo: method('sessionsOf') },
+  })
+  return Object.assign(core, { replica })
 }
 
 /** Imports a module with this source text, whose paths are relative to the release's package. */

@@ -266,7 +266,7 @@ class Run {
   /** Lets time pass until all work is done. Only messages in backoff get more time than `servedWithinMs`. */
   async #finishWork(): Promise<void> {
     await this.#advance(servedWithinMs, () => this.#isDone())
-    const queues = this.#ledger.queues.map((queue) => this.#leader()?.replica.machine.queueStats(queue))
+    const queues = this.#ledger.queues.map((queue) => this.#leader()?.replica.machine.queues.stats(queue))
     if (queues.some((each) => each?.delayed) && queues.every((each) => each?.ready === 0 && each.unsettled === 0)) {
       await this.#advance(backoffsOverWithinMs, () => this.#isDone())
     }
@@ -333,7 +333,7 @@ class Run {
     if (appliedIndex !== lastIndex) return false
     if (!this.#nodes.every(({ core }) => core?.replica.driver.status().appliedIndex === appliedIndex)) return false
     return this.#ledger.queues.every((queue) => {
-      const stats = leader.replica.machine.queueStats(queue)
+      const stats = leader.replica.machine.queues.stats(queue)
       const isUnlimited = stats?.maxLength === undefined
       return stats !== undefined && isUnlimited && stats.ready + stats.unsettled + stats.delayed === 0
     })
@@ -346,15 +346,15 @@ class Run {
       if (core === undefined) continue
       this.#oracle.compare(id, core.replica.machine)
       const { machine } = core.replica
-      for (const queue of this.#ledger.queues) this.#ledger.checkStats(queue, machine.queueStats(queue)!)
-      if (isUpgraded) this.#ledger.checkDeadLetters(machine.deadLetters('meshmq.dead-letters'))
+      for (const queue of this.#ledger.queues) this.#ledger.checkStats(queue, machine.queues.stats(queue)!)
+      if (isUpgraded) this.#ledger.checkDeadLetters(machine.queues.deadLetters('meshmq.dead-letters'))
     }
   }
 
   #describe(): string {
     const nodes = this.#nodes.map(({ id, core }) => {
       const status = core === undefined ? 'down' : JSON.stringify(core.replica.driver.status())
-      const queues = this.#ledger.queues.map((queue) => JSON.stringify(core?.replica.machine.queueStats(queue)))
+      const queues = this.#ledger.queues.map((queue) => JSON.stringify(core?.replica.machine.queues.stats(queue)))
       return `${id} ${status}\n  ${queues.join('\n  ')}`
     })
     return `at ${Math.round(this.#scheduler.now())} ms, ${this.#pending.size} promises pending: ${this.#pending.describe()}\n${nodes.join('\n')}`

@@ -8,7 +8,7 @@ import type { SimulatedNode } from './node.ts'
  * disks directly, and so repairs nothing.
  */
 export function differenceOfSegments(nodes: readonly SimulatedNode[]): string | undefined {
-  for (const { name, pages } of nodes[0]!.core!.replica.machine.segments()) {
+  for (const { name, pages } of nodes[0]!.core!.replica.machine.streams.segments()) {
     const path = `/streams/${name}`
     let first: Uint8Array | undefined
     for (const { id, disk } of nodes) {

@@ -190,7 +190,7 @@ it('Every confirmed append is read once at its offset, and all nodes have the sa
       async check(context) {
         if (!history.isDeclared) return
         await checkAllNodes(history, context)
-        totals.segments += context.leader()!.replica.machine.streamTotals.segments
+        totals.segments += context.leader()!.replica.machine.streams.totals.segments
       },
     }
     const result = await runSeed(seed, {}, streamer(history), extension)

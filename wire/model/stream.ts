@@ -145,7 +145,7 @@ export interface GroupStats {
 }
 
 /** The settings of a stream, and the sums over its partitions. */
-export interface StreamBrief {
+export interface StreamCounts {
   readonly name: string
   readonly retention: RetentionLimits
   /** The arguments with which an AMQP client created the stream. */
@@ -158,7 +158,7 @@ export interface StreamBrief {
 }
 
 /** What an adapter needs of a stream for each request. */
-export interface StreamOutline {
+export interface StreamMetadata {
   readonly name: string
   readonly id: number
   readonly partitions: number

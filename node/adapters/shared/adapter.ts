@@ -14,7 +14,7 @@ import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Permission, Permissions } from '../../../wire/model/permissions.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
-import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire/model/stream.ts'
+import type { PartitionOffsets, StreamCounts, StreamMetadata } from '../../../wire/model/stream.ts'
 import type { Access } from '../../auth/access.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
@@ -101,9 +101,9 @@ export interface ReplicaView {
   user(name: string): Permissions | undefined
   /** Whether a queue or a stream has this name. */
   kindOf(name: string): 'queue' | 'stream' | undefined
-  streamBrief(name: string): StreamBrief | undefined
-  streamOutline(name: string): StreamOutline | undefined
-  streamOutlines(): StreamOutline[]
+  streamBrief(name: string): StreamCounts | undefined
+  streamOutline(name: string): StreamMetadata | undefined
+  streamOutlines(): StreamMetadata[]
   partition(
     stream: string,
     number: number,

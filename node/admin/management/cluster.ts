@@ -47,7 +47,11 @@ export async function overview(call: Call): Promise<object> {
   const counters = { published, delivered, redelivered, settled: acked + rejected }
   return {
     ...common,
-    object_totals: { ...objects, exchanges: machine.exchangeCount, connections: await countConnections(machine) },
+    object_totals: {
+      ...objects,
+      exchanges: machine.routing.exchangeCount,
+      connections: await countConnections(machine),
+    },
     message_stats: messageStats(counters, source.rates.rows.at(-1)),
     node,
     listeners: listenersOf(call),
@@ -56,7 +60,7 @@ export async function overview(call: Call): Promise<object> {
 
 async function countConnections(machine: Machine): Promise<number> {
   let count = 0
-  for (const { node } of machine.bootsOf()) await visitAll(machine.sessionsOf(node), () => count++)
+  for (const { node } of machine.sessions.boots()) await visitAll(machine.sessions.attachedTo(node), () => count++)
   return count
 }
 

@@ -1,6 +1,6 @@
 /** A queue or stream as RabbitMQ's management API describes it. */
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
-import type { StreamBrief } from '../../../wire/model/stream.ts'
+import type { StreamCounts } from '../../../wire/model/stream.ts'
 import type { Call } from './source.ts'
 import { depthFields, messageStats, summaryOfStream } from './stats.ts'
 import type { HostedQueue } from './view.ts'
@@ -27,10 +27,10 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
   }
   return ({ vhost, name, summary }) => {
     if (summary.id === undefined) {
-      const stream = source.replica.machine.streamBrief(summary.name)
+      const stream = source.replica.machine.streams.counts(summary.name)
       return stream && { name, vhost, node: leader, ...streamFields(stream), ...replicas }
     }
-    const figures = source.replica.machine.queueFigures(summary.name)
+    const figures = source.replica.machine.queues.statsWithoutBindings(summary.name)
     if (figures === undefined) return undefined
     const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
     // The cluster deletes a queue that is not durable with its last consumer, which AMQP calls auto-delete.
@@ -69,7 +69,7 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
   }
 }
 
-function streamFields(stream: StreamBrief): object {
+function streamFields(stream: StreamCounts): object {
   const { durable: _, autoDelete: __, hasDefaultType: ___, ...declared } = stream.amqp ?? {}
   return {
     type: 'stream',

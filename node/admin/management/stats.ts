@@ -1,20 +1,20 @@
 /** Message counts and rates under RabbitMQ's field names, for one queue or summed over several. */
 import type { QueueRates } from '../../../wire/frames/session.ts'
-import type { StreamBrief } from '../../../wire/model/stream.ts'
-import type { QueueSummary } from '../../machine/index.ts'
+import type { StreamCounts } from '../../../wire/model/stream.ts'
+import type { QueueView } from '../../machine/index.ts'
 import type { ManagementSource } from './source.ts'
 
-type Depth = Pick<QueueSummary, 'ready' | 'unsettled' | 'delayed'>
-type Counters = Pick<QueueSummary, 'published' | 'delivered' | 'redelivered' | 'settled'>
+type Depth = Pick<QueueView, 'ready' | 'unsettled' | 'delayed'>
+type Counters = Pick<QueueView, 'published' | 'delivered' | 'redelivered' | 'settled'>
 
 /** The stats of a queue, or of a stream. A stream has no `id`, and no rates. */
-export type Summary = Depth & Counters & Pick<QueueSummary, 'name' | 'consumers'> & { readonly id?: number }
+export type Summary = Depth & Counters & Pick<QueueView, 'name' | 'consumers'> & { readonly id?: number }
 
 /**
  * Returns the stats of a stream in the form of a queue's. All stored messages count as ready, and the numbers about
  * consumers are 0.
  */
-export function summaryOfStream({ name, messages, appended, delayed }: StreamBrief): Summary {
+export function summaryOfStream({ name, messages, appended, delayed }: StreamCounts): Summary {
   const unknown = { unsettled: 0, delivered: 0, redelivered: 0, settled: 0, consumers: 0 }
   return { name, ready: messages, delayed, published: appended, ...unknown }
 }

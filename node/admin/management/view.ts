@@ -32,7 +32,7 @@ export class View {
   constructor(call: Call) {
     this.#call = call
     this.#machine = call.source.replica.machine
-    this.#prefixes = this.#machine.prefixes
+    this.#prefixes = this.#machine.routing.prefixes
   }
 
   /** Whether the user sees everything. */
@@ -66,8 +66,8 @@ export class View {
     if (!this.observes && !access.may(user, 'queues', fullName)) {
       throw notPermitted(missingPermission(user.name, 'queues', fullName))
     }
-    const stream = this.#machine.streamBrief(fullName)
-    const summary = stream === undefined ? this.#machine.queueSummary(fullName) : summaryOfStream(stream)
+    const stream = this.#machine.streams.counts(fullName)
+    const summary = stream === undefined ? this.#machine.queues.get(fullName) : summaryOfStream(stream)
     if (summary === undefined || !this.#seesQueue(fullName)) throw notFound()
     return { vhost, name, summary }
   }
@@ -82,8 +82,8 @@ export class View {
   }
 
   *#summaries(): Iterable<Summary> {
-    yield* this.#machine.queueSummaries()
-    for (const stream of this.#machine.streamBriefs()) yield summaryOfStream(stream)
+    yield* this.#machine.queues.all()
+    for (const stream of this.#machine.streams.allCounts()) yield summaryOfStream(stream)
   }
 
   /**
@@ -92,13 +92,15 @@ export class View {
    */
   #seesQueue(fullName: string): boolean {
     const { access, user } = this.#call
-    return this.observes || (this.#machine.ownerOf(fullName) === undefined && access.may(user, 'queues', fullName))
+    return (
+      this.observes || (this.#machine.queues.ownerOf(fullName) === undefined && access.may(user, 'queues', fullName))
+    )
   }
 
   /** A user sees a virtual host by the same rule that admits an AMQP connection to it. */
   #seesHost(vhost: string): boolean {
     if (this.observes) return true
-    const permissions = this.#machine.user(this.#call.user.name)
+    const permissions = this.#machine.users.get(this.#call.user.name)
     if (vhost === ROOT_HOST) return permissions === undefined || !isConfinedToHosts(permissions, this.#prefixes)
     return permissions !== undefined && mayUseHost(permissions, prefixOf(vhost))
   }

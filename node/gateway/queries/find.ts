@@ -68,7 +68,7 @@ export async function findMessage(
       return position
     })
   const copiesAt = async (positions: ReadonlyMap<number, readonly number[]>) => {
-    const copies = await runInSlices(clock, machine.find(positions))
+    const copies = await runInSlices(clock, machine.queues.find(positions))
     return await withErrors(bodies, isVisible === undefined ? copies : copies.filter(isVisible))
   }
   const copiesIn = async (entry: Entry) => {
@@ -85,7 +85,7 @@ export async function findMessage(
    */
   const withFeeds = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
-    const candidates = await runInSlices(clock, machine.fedEntries())
+    const candidates = await runInSlices(clock, machine.queues.fedEntries())
     const endMs = clock.now() + SEARCH_MS
     for (const index of candidates.filter((each) => each >= start && each <= to)) {
       if (entries.size >= ENTRIES_MAX) break
@@ -101,7 +101,7 @@ export async function findMessage(
     return answer({ copies: await copiesAt(positions), ...(isKnown !== undefined && { isKnown }) })
   }
   const finish = ({ index }: Entry, copies: readonly FoundCopy[]) =>
-    machine.streamCount === 0 ? answer({ copies }) : withFeeds([index], entryIndexOf(session))
+    machine.streams.count === 0 ? answer({ copies }) : withFeeds([index], entryIndexOf(session))
   if (isKnown === false) return answer({ copies: [], isKnown })
   if (sought.entries !== undefined) return await withFeeds(sought.entries, from)
   const near = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : []
@@ -127,7 +127,7 @@ export async function findMessage(
  * known because the session has ended.
  */
 export function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
-  const summary = machine.session(session)
+  const summary = machine.sessions.get(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
   return entryIndexOf(session) > machine.appliedIndex ? false : undefined
 }

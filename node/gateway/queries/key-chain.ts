@@ -13,7 +13,7 @@ import { messageOf, PAGE_BYTES_MAX, pageBytesOf, type StreamBodies } from './str
 const LINKS_MAX = 256
 
 export interface ChainSource {
-  readonly machine: Pick<Machine, 'placeOf' | 'isSkipped'>
+  readonly machine: Pick<Machine, 'streams'>
   readonly bodies: StreamBodies
   readonly segments: SegmentReader
 }
@@ -57,7 +57,7 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
     if (link === undefined) break
     if ('lostUntil' in link) return link
     if (link.message.key !== key) throw new MeshError('Validation', `the message at offset ${offset} has another key`)
-    if (offset < end && !source.machine.isSkipped(stream, offset)) {
+    if (offset < end && !source.machine.streams.isSkipped(stream, offset)) {
       bytes += pageBytesOf(link.message)
       if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { earlier: offset }
       messages.push(link.message)
@@ -70,7 +70,7 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
 
 /** Reads the message at `offset` and its link to the previous one. Undefined if retention has removed the message. */
 async function linkAt({ machine, bodies, segments }: ChainSource, stream: string, offset: number) {
-  const location = machine.placeOf(stream, offset)
+  const location = machine.streams.placeOf(stream, offset)
   if (location === undefined) return undefined
   const linked = (message: OutgoingDelivery, run: { offset: number; previous: number | undefined }): Link => {
     return { message, previous: offset > run.offset ? offset - 1 : run.previous }

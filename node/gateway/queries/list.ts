@@ -27,7 +27,7 @@ export async function listMessages(
   if (unread !== undefined && isUnreadCursor(after)) return await listUnread(source, unread, [], most, after)
   const cursor = after === undefined ? undefined : (readCursor(after, state, 4) as unknown as ListCursor)
   // One more message shows whether there is another page.
-  const listing = machine.list(name, state, cursor, most + 1, filter)
+  const listing = machine.queues.list(name, state, cursor, most + 1, filter)
   if (listing === undefined) return undefined
   const listed = await runInSlices(clock, listing)
   const copies = listed.slice(0, most).map(({ copy }) => copy)
@@ -46,7 +46,7 @@ export function unreadOf(
   name: string,
   { origin, reason, isVisible }: DeadLetterFilter,
 ): UnreadView | undefined {
-  return (origin ?? reason ?? isVisible) === undefined ? machine.unread('group', name) : undefined
+  return (origin ?? reason ?? isVisible) === undefined ? machine.streamGroups.unread('group', name) : undefined
 }
 
 /**

@@ -5,7 +5,7 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
-import type { Machine, QueueFigures, QueueSummary, SessionSummary } from '../../machine/index.ts'
+import type { Machine, QueueStatsWithoutBindings, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import { EntryTimes } from './entry-times.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
@@ -19,7 +19,7 @@ export interface ListingsOptions extends RateHistoryOptions {
   readonly bodies: BodyReader
 }
 
-type QueueRow = QueueFigures & QueueActivity
+type QueueRow = QueueStatsWithoutBindings & QueueActivity
 
 /**
  * The sort key of a row, by the name of the sort order. Rows with equal keys are sorted by name, and connections with
@@ -32,7 +32,7 @@ interface Sortable<T> {
   readonly key: number
 }
 
-const connectionKeys: Keys<SessionSummary> = {
+const connectionKeys: Keys<SessionInfo> = {
   client: () => 0,
   node: () => 0,
   consumers: ({ consumers }) => consumers,
@@ -45,7 +45,7 @@ export class Listings {
   readonly #times: EntryTimes
   /** The machine's time at the last query, and the monotonic time at which a query first saw that value. */
   #seen = { timeMs: Number.NaN, atMs: 0 }
-  readonly #queueKeys: Keys<QueueSummary> = {
+  readonly #queueKeys: Keys<QueueView> = {
     name: () => 0,
     ready: ({ ready }) => ready,
     unsettled: ({ unsettled }) => unsettled,
@@ -84,7 +84,7 @@ export class Listings {
    */
   history(name = ''): unknown {
     if (name === '') return this.#rateHistory.rows
-    const queue = this.#options.replica.machine.queueSummary(name)
+    const queue = this.#options.replica.machine.queues.get(name)
     if (queue === undefined) throw new MeshError('NotFound', `there is no queue '${name}'`)
     return this.#rateHistory.rowsOf(queue)
   }
@@ -99,10 +99,10 @@ export class Listings {
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
     const { offset = 0 } = query
-    const byName = (a: QueueSummary, b: QueueSummary) => a.name < b.name
+    const byName = (a: QueueView, b: QueueView) => a.name < b.name
     const [selection, groups] = [topKOf(query, byName), topKOf(query, byName)]
-    const only = query.name ? machine.queueSummary(query.name) : undefined
-    const all = query.name ? (only === undefined ? [] : [only]) : machine.queueSummaries()
+    const only = query.name ? machine.queues.get(query.name) : undefined
+    const all = query.name ? (only === undefined ? [] : [only]) : machine.queues.all()
     await inSlices(clock, all, (queue) => {
       if (!fits(queue.name) || !isVisible(queue.name)) return
       // The messages in a stream have no log index by which their age could be compared.
@@ -120,10 +120,10 @@ export class Listings {
   }
 
   /** Merges two lists that are each sorted by age. The order within each list is kept. */
-  async #mergeByAge(queues: QueueSummary[], groups: QueueSummary[], isDescending = false): Promise<QueueSummary[]> {
+  async #mergeByAge(queues: QueueView[], groups: QueueView[], isDescending = false): Promise<QueueView[]> {
     if (groups.length === 0) return queues
     const keys = (await this.agesOf([...queues, ...groups])).map((age = -1) => (isDescending ? -age : age))
-    const merged: QueueSummary[] = []
+    const merged: QueueView[] = []
     let next = 0
     for (const [i, queue] of queues.entries()) {
       while (next < groups.length && keys[queues.length + next]! < keys[i]!) merged.push(groups[next++]!)
@@ -139,7 +139,7 @@ export class Listings {
    * The wall clock gives too low an age for a message that was stamped while the clock was ahead. The machine's time
    * gives too low an age after an outage, during which it stands still. So the age is the higher of the two.
    */
-  async agesOf(queues: readonly Pick<QueueSummary, 'oldest' | 'oldestInStreamMs'>[]): Promise<(number | undefined)[]> {
+  async agesOf(queues: readonly Pick<QueueView, 'oldest' | 'oldestInStreamMs'>[]): Promise<(number | undefined)[]> {
     const oldest = queues.map((queue) => queue.oldest)
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
@@ -161,10 +161,10 @@ export class Listings {
     })
   }
 
-  async #queueRows(machine: Machine, queues: readonly QueueSummary[]): Promise<QueueRow[]> {
+  async #queueRows(machine: Machine, queues: readonly QueueView[]): Promise<QueueRow[]> {
     const ages = await this.agesOf(queues)
     return queues.flatMap(({ id, name }, i) => {
-      const stats = machine.queueFigures(name)
+      const stats = machine.queues.statsWithoutBindings(name)
       // The queue may have been deleted meanwhile.
       if (stats === undefined) return []
       const rates = this.#rateHistory.ratesOf(id)
@@ -182,8 +182,8 @@ export class Listings {
     const sort = query.sort ?? 'client'
     const keyOf = keyFor(connectionKeys, sort)
     const fits = searching(query.search)
-    const nameOf = ({ name, attachment }: SessionSummary) => (sort === 'node' ? (attachment?.node ?? '') : name)
-    const selection = topKOf<SessionSummary>(query, (a, b) => {
+    const nameOf = ({ name, attachment }: SessionInfo) => (sort === 'node' ? (attachment?.node ?? '') : name)
+    const selection = topKOf<SessionInfo>(query, (a, b) => {
       const [first, second] = [nameOf(a), nameOf(b)]
       return first === second ? a.session < b.session : first < second
     })
@@ -198,8 +198,8 @@ export class Listings {
   }
 }
 
-function* attachedSessions(machine: Machine): Iterable<SessionSummary> {
-  for (const { node, bootId } of machine.bootsOf()) yield* machine.sessionsOf(node, bootId)
+function* attachedSessions(machine: Machine): Iterable<SessionInfo> {
+  for (const { node, bootId } of machine.sessions.boots()) yield* machine.sessions.attachedTo(node, bootId)
 }
 
 function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {

@@ -85,7 +85,7 @@ async function locateInQueue(
     : scan(source, name, progress))
   const positions = new Map<number, number[]>()
   for (const { index, position } of candidates) positions.set(index, [...(positions.get(index) ?? []), position])
-  const locating = machine.locate(name, positions, filter)
+  const locating = machine.queues.locate(name, positions, filter)
   if (locating === undefined) return undefined
   const copies = candidates.length === 0 ? [] : await runInSlices(source.clock, locating)
   const { messages, read } = await readCopies(bodies, copies.slice(progress.skipped), withBodies)
@@ -94,7 +94,7 @@ async function locateInQueue(
   const published = candidates.filter((each) => !each.isFeed && copies.some((copy) => isAt(copy, each)))
   const found = new Set(published.map(({ id }) => id))
   const left = ids.filter((id) => !found.has(id))
-  const fedIds = machine.streamCount === 0 ? [] : allOf(progress).filter((id) => !left.includes(id))
+  const fedIds = machine.streams.count === 0 ? [] : allOf(progress).filter((id) => !left.includes(id))
   if (left.length + fedIds.length === 0 || from > progress.to) return { messages }
   return { messages, next: textOf({ from, to: progress.to, skipped: 0, ids: left, fedIds }) }
 }
@@ -116,7 +116,7 @@ async function begin(
 ): Promise<Progress> {
   const ids = new Map<string, MessageId>()
   for (const ref of refs) {
-    const finding = 'dedupId' in ref ? machine.withDedupId(name, ref.dedupId, filter) : undefined
+    const finding = 'dedupId' in ref ? machine.queues.withDedupId(name, ref.dedupId, filter) : undefined
     for (const id of 'dedupId' in ref ? (finding ? await runInSlices(clock, finding) : []) : [ref]) {
       if (wasApplied(machine, id.session, id.sequence) !== false) ids.set(`${id.session} ${id.sequence}`, id)
     }
@@ -126,7 +126,7 @@ async function begin(
     }
   }
   // A short queue is scanned at once, since it refers to fewer entries than a binary search may read.
-  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queueSummary(name) ?? {}
+  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queues.get(name) ?? {}
   return {
     from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
     to: machine.appliedIndex,
@@ -158,7 +158,7 @@ async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise
 async function scan({ machine, bodies, clock }: MessageSource, name: string, progress: Progress): Promise<Step> {
   const all = allOf(progress)
   const onlyFed = progress.ids.length === 0
-  const finding = all.length === 0 ? undefined : machine.entriesOf(name, onlyFed)
+  const finding = all.length === 0 ? undefined : machine.queues.entriesOf(name, onlyFed)
   const indexes = finding === undefined ? [] : await runInSlices(clock, finding)
   let passed = 0
   /** Returns the index of the first entry at or after `index` that the queue refers to. */

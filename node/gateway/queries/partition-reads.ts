@@ -7,7 +7,7 @@ import { PAGE_BYTES_MAX, PAGE_MESSAGES_MAX, StreamBodies, type StreamBodiesOptio
 import { messagesMissingError, noSuchStreamError, type StreamReads } from './stream-reads.ts'
 
 export interface PartitionReadsOptions extends StreamBodiesOptions {
-  readonly replica: { readonly machine: Pick<Machine, 'partition'>; readonly isAlone: boolean }
+  readonly replica: { readonly machine: Pick<Machine, 'streams'>; readonly isAlone: boolean }
 }
 
 export class PartitionReads {
@@ -55,7 +55,7 @@ export class PartitionReads {
   }
 
   #viewOf(stream: string, partition: number): PartitionView {
-    const view = this.#options.replica.machine.partition(stream, partition)
+    const view = this.#options.replica.machine.streams.partition(stream, partition)
     if (view === undefined) throw noSuchStreamError(stream)
     return view
   }

@@ -97,7 +97,7 @@ export class QueryPermissions {
 
   /** Whether the user may read all messages of the queue. */
   reads(queue: string): boolean {
-    const owner = this.#machine.ownerOf(queue)
+    const owner = this.#machine.queues.ownerOf(queue)
     if (owner === undefined) return this.#session.may('queues', queue)
     return owner === this.#session.attachment.session || this.#session.may('admin')
   }
@@ -118,18 +118,21 @@ export class QueryPermissions {
 
   /** Whether the queue is exclusive to another session, and the user may not know of it. */
   isHidden(queue: string): boolean {
-    return this.#machine.ownerOf(queue) !== undefined && !this.seesQueue(queue)
+    return this.#machine.queues.ownerOf(queue) !== undefined && !this.seesQueue(queue)
   }
 
   /** Whether the user may access the dead letters that came from the queue `origin`, whichever queue holds them now. */
   seesOrigin(origin: string, formerOwner?: string): boolean {
-    return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
+    return this.#machine.queues.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
   }
 
   seesCopy({ queue, isDead, deaths: [last] }: MessageCopy): boolean {
     if (this.seesQueue(queue)) return true
     return (
-      isDead && last !== undefined && this.#machine.keepsDeadLetters(queue) && this.seesOrigin(last.queue, last.owner)
+      isDead &&
+      last !== undefined &&
+      this.#machine.queues.keepsDeadLetters(queue) &&
+      this.seesOrigin(last.queue, last.owner)
     )
   }
 
@@ -148,15 +151,15 @@ export class QueryPermissions {
   }
 
   /** The counts of dead letters in the queue that the user may see. */
-  deadLetters(queue: string): ReturnType<Machine['deadLetters']> {
-    const counts = this.#machine.deadLetters(queue)
+  deadLetters(queue: string): ReturnType<Machine['queues']['deadLetters']> {
+    const counts = this.#machine.queues.deadLetters(queue)
     return this.seesQueue(queue) ? counts : counts.filter((count) => this.seesOrigin(count.queue))
   }
 
   /** What the user may see of the node's status, and the user's own permissions. */
   status(status: unknown): unknown {
     const { kind, name } = this.#session.user
-    const user = kind === 'user' ? this.#machine.user(name) : undefined
+    const user = kind === 'user' ? this.#machine.users.get(name) : undefined
     const own = user && { permissions: { rights: user.rights, denied: user.denied } }
     if (this.#session.may('observe')) return own === undefined ? status : { ...(status as object), ...own }
     const { node, version, machine } = status as Readonly<Record<string, unknown>>
@@ -166,9 +169,12 @@ export class QueryPermissions {
   /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */
   #hasDeadLettersIn(queue: string): boolean {
     const machine = this.#machine
-    if (!this.#session.may('queues') || !machine.keepsDeadLetters(queue)) return false
-    if (queue === DEAD_LETTERS || this.#redrivesIn(machine.queueFigures(queue)!).length > 0) return true
-    const origins = [...machine.deadLetters(queue).map((count) => count.queue), ...machine.deadLetterSources(queue)]
+    if (!this.#session.may('queues') || !machine.queues.keepsDeadLetters(queue)) return false
+    if (queue === DEAD_LETTERS || this.#redrivesIn(machine.queues.statsWithoutBindings(queue)!).length > 0) return true
+    const origins = [
+      ...machine.queues.deadLetters(queue).map((count) => count.queue),
+      ...machine.queues.deadLetterSources(queue),
+    ]
     return origins.some((origin) => this.seesOrigin(origin))
   }
 

@@ -211,7 +211,7 @@ export class Queries implements QueryHandler {
         return async () => {
           const filter = this.#filterFor(session, query)
           const most = Math.min(max, PEEK_MESSAGES_MAX)
-          const peeked = this.#replica.machine.peek(name, most, filter)
+          const peeked = this.#replica.machine.queues.peek(name, most, filter)
           if (peeked === undefined) throw noQueue(name)
           const taken = await readPeeked(this.#bodies, peeked)
           if (taken.length < peeked.indexes.length || taken.length === most) return taken
@@ -232,7 +232,7 @@ export class Queries implements QueryHandler {
       case 'inFlight':
         return async () => {
           this.#permissionsFor(session, query)
-          const holdings = this.#replica.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
+          const holdings = this.#replica.machine.queues.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
           return await readHeld(this.#bodies, holdings)
         }
@@ -323,49 +323,49 @@ export class Queries implements QueryHandler {
     const { machine } = this.#replica
     switch (what) {
       case 'queue': {
-        const stats = machine.queueStats(name)
+        const stats = machine.queues.stats(name)
         if (stats === undefined) throw noQueue(name)
         return rights.stats(stats)
       }
       case 'isRouted':
-        return machine.isRouted(name)
+        return machine.routing.isRouted(name)
       case 'deadLetters':
-        if (machine.queueStats(name) === undefined) throw noQueue(name)
+        if (machine.queues.stats(name) === undefined) throw noQueue(name)
         return rights.deadLetters(name)
       case 'queues':
         return listOf(queueRows(machine, rights, query.after), query)
       case 'exchange': {
-        const exchange = machine.exchange(name)
+        const exchange = machine.routing.exchange(name)
         if (exchange === undefined) throw noExchange(name)
         return exchange
       }
       case 'exchanges':
         return listOf(exchangeRows(machine, rights, query.after), query)
       case 'virtualHosts': {
-        if (name === '') return machine.virtualHosts()
-        const contents = machine.virtualHostContents(name)
+        if (name === '') return machine.routing.virtualHosts()
+        const contents = machine.routing.virtualHostContents(name)
         if (contents === undefined)
           throw new MeshError('NotFound', virtualHostProblem(name) ?? `there is no virtual host '${name}'`)
         return contents
       }
       case 'overrides':
-        return machine.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
+        return machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
       case 'route':
         return routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers })
       case 'consumers': {
-        const consumers = machine.consumers(name, Math.min(max, CONSUMERS_MAX))
+        const consumers = machine.queues.consumers(name, Math.min(max, CONSUMERS_MAX))
         if (consumers === undefined) throw noQueue(name)
         return consumers
       }
       case 'stream': {
-        const stream = machine.stream(name)
+        const stream = machine.streams.info(name)
         if (stream === undefined) throw noSuchStreamError(name)
         return stream
       }
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
       case 'streams':
-        return machine.streams().filter(({ stream }) => rights.seesQueue(stream))
+        return machine.streams.allInfo().filter(({ stream }) => rights.seesQueue(stream))
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, rights, query), query)
       case 'schedules':
@@ -424,9 +424,9 @@ function listOf(listed: Iterable<Listed>, query: Query): unknown {
 }
 
 function* queueRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
-  for (const name of machine.queueNames()) {
+  for (const name of machine.queues.names()) {
     if (name <= after || !rights.seesQueue(name)) continue
-    const row = machine.queueStats(name)!
+    const row = machine.queues.stats(name)!
     let bytes = STATS_BYTES_MIN + name.length
     for (const binding of row.bindings) bytes += binding.length
     for (const source of row.boundTo ?? []) bytes += lengthOf(source)
@@ -435,7 +435,7 @@ function* queueRows(machine: Machine, rights: QueryPermissions, after = ''): Ite
 }
 
 function* exchangeRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
-  for (const row of machine.exchanges(after)) {
+  for (const row of machine.routing.exchanges(after)) {
     if (!rights.seesExchange(row.exchange)) continue
     const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
     let bytes = STATS_BYTES_MIN + row.exchange.length
@@ -446,7 +446,7 @@ function* exchangeRows(machine: Machine, rights: QueryPermissions, after = ''): 
 
 /** A row has all streams of one group, so that a page ends between two groups. */
 function* consumerGroupRows(machine: Machine, rights: QueryPermissions, { name, after }: Query): Iterable<Listed> {
-  for (const all of machine.consumerGroupStats(after, name || undefined)) {
+  for (const all of machine.consumerGroups.stats(after, name || undefined)) {
     const row = all.filter(({ group, stream }) => rights.seesOffsets(group, stream))
     let bytes = 0
     for (const { group, stream, offsets } of row) {
@@ -464,7 +464,7 @@ function lengthOf(row: ExchangeSource | ExchangeTarget): number {
 function routeOf(machine: Machine, topic: string, to: ExchangeMessage | undefined): Destinations {
   const problem = to === undefined ? topicProblem(topic) : routingKeyProblem(topic)
   if (problem !== undefined) throw new MeshError('Validation', problem)
-  const route = to === undefined ? machine.destinations(topic) : machine.destinationsFrom(to, topic)
+  const route = machine.routing.destinations(topic, to)
   if (route === undefined) throw noExchange(to!.exchange)
   let bytes = 0
   for (const { patterns } of [...route.queues, ...route.responders]) {

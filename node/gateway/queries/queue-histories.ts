@@ -3,7 +3,7 @@
  * that number, queues that have traffic or that a client has asked about take precedence.
  */
 import type { HistoryRow } from '../../../wire/frames/session.ts'
-import type { Machine, QueueSummary } from '../../machine/index.ts'
+import type { Machine, QueueView } from '../../machine/index.ts'
 import { type Counters, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
 
 /** The maximum number of queues with a history. A full history takes about 20 KB. */
@@ -31,7 +31,7 @@ export class QueueHistories {
   #unused: number[] = []
 
   /** Called for every queue at each sample. Starts its history if there is room. */
-  offer(queue: QueueSummary, hasTraffic: boolean, nowMs: number): void {
+  offer(queue: QueueView, hasTraffic: boolean, nowMs: number): void {
     const known = this.#histories.get(queue.id)
     if (known !== undefined) {
       if (hasTraffic) known.usedMs = nowMs
@@ -50,7 +50,7 @@ export class QueueHistories {
   record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
     this.#unused = []
     for (const [id, history] of this.#histories) {
-      const queue = machine?.queueSummary(history.name)
+      const queue = machine?.queues.get(history.name)
       if (machine !== undefined && queue?.id !== id) {
         this.#histories.delete(id)
         continue
@@ -66,7 +66,7 @@ export class QueueHistories {
    * Returns the history of a queue, oldest row first. If the queue has none, its history starts now, and evicts the
    * least recently used one if necessary. While the node is idle, an extra row extends the history to the present.
    */
-  rowsOf(queue: QueueSummary, isIdle: boolean, nowMs: number, wallMs: number): readonly HistoryRow[] {
+  rowsOf(queue: QueueView, isIdle: boolean, nowMs: number, wallMs: number): readonly HistoryRow[] {
     if (!this.#histories.has(queue.id) && this.#isFull) {
       const [oldest] = [...this.#histories].reduce((a, b) => (b[1].usedMs < a[1].usedMs ? b : a))
       this.#histories.delete(oldest)
@@ -81,7 +81,7 @@ export class QueueHistories {
     return this.#histories.size >= QUEUE_HISTORIES_MAX
   }
 
-  #start(queue: QueueSummary, nowMs: number, usedMs: number): History {
+  #start(queue: QueueView, nowMs: number, usedMs: number): History {
     const history = { name: queue.name, rows: [], last: sampleOf(queue, nowMs), usedMs }
     this.#histories.set(queue.id, history)
     return history
@@ -92,7 +92,7 @@ function isUnused(history: History | undefined, nowMs: number): boolean {
   return history !== undefined && nowMs - history.usedMs > HISTORY_MS
 }
 
-function sampleOf(queue: QueueSummary, atMs: number): Sample {
+function sampleOf(queue: QueueView, atMs: number): Sample {
   const { published, delivered, settled, deadLettered, ready, unsettled, delayed } = queue
   return { atMs, counters: { published, delivered, settled, deadLettered }, waiting: { ready, unsettled, delayed } }
 }

@@ -5,7 +5,7 @@
 import type { Clock } from '../../../raft/index.ts'
 import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
-import type { Machine, QueueSummary } from '../../machine/index.ts'
+import type { Machine, QueueView } from '../../machine/index.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Traffic } from '../traffic.ts'
 import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
@@ -62,7 +62,7 @@ export class RateHistory {
   }
 
   /** Returns the history of one queue, oldest row first. */
-  rowsOf(queue: QueueSummary): readonly HistoryRow[] {
+  rowsOf(queue: QueueView): readonly HistoryRow[] {
     const { clock, replica, wallNow } = this.#options
     if (this.#last?.appliedIndex !== replica.machine.appliedIndex) this.wake()
     return this.#queues.rowsOf(queue, this.#isIdle, clock.now(), wallNow())
@@ -118,11 +118,11 @@ export class RateHistory {
       this.#rates = rates
     }
     if (last !== undefined) this.#keep(last, this.#last, machine)
-    if (!isSame) await inSlices(clock, machine.queueSummaries(), (queue) => this.#offer(queue))
+    if (!isSame) await inSlices(clock, machine.queues.all(), (queue) => this.#offer(queue))
     this.#isSampling = false
   }
 
-  #offer(queue: QueueSummary): void {
+  #offer(queue: QueueView): void {
     this.#queues.offer(queue, this.#rates?.has(queue.id) ?? false, this.#options.clock.now())
   }
 
@@ -157,7 +157,7 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
   const counters: number[] = []
   const waiting = { ready: 0, unsettled: 0, delayed: 0 }
   let row = 0
-  await inSlices(clock, machine.queueSummaries(), (queue) => {
+  await inSlices(clock, machine.queues.all(), (queue) => {
     const { id, published, delivered, settled } = queue
     ids.push(id)
     counters.push(published, delivered, settled)

@@ -17,7 +17,7 @@ export function listSchedules(machine: Machine, session: ClientSession, query: Q
   const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
   const seesAll = session.may('observe') || session.may('manage')
   const all =
-    name === '' ? machine.schedulesAfter(after) : [machine.schedule(name)].filter((each) => each !== undefined)
+    name === '' ? machine.schedules.after(after) : [machine.schedules.get(name)].filter((each) => each !== undefined)
   const visible = seesAll ? all : all.filter(isOwn)
   const page = visible.slice(0, Math.max(1, Math.min(max, SCHEDULES_MAX)))
   const schedules = page.map((schedule) => {
@@ -49,7 +49,7 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
  * function finds the real cause.
  */
 function problemOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
-  const problem = machine.scheduleProblem(schedule, nowMs)
+  const problem = machine.schedules.problemOf(schedule, nowMs)
   const message = problem?.kind === 'late' || !schedule.isPlanned ? Calendar.problemOf(schedule.definition) : undefined
   return message === undefined ? problem : { kind: 'unreadable', message }
 }

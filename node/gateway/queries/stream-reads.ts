@@ -29,10 +29,8 @@ import {
 /** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
 
-type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'isSkipped' | 'storeOf'
-
 export interface StreamReadsOptions extends StreamBodiesOptions {
-  readonly replica: { readonly machine: Pick<Machine, Reads>; readonly isAlone: boolean }
+  readonly replica: { readonly machine: Pick<Machine, 'streams'>; readonly isAlone: boolean }
 }
 
 export class StreamReads {
@@ -54,14 +52,14 @@ export class StreamReads {
 
   /** Returns the stream's info, including each partition's first offset at or after this wall-clock time. */
   async infoAt(name: string, wallMs: number): Promise<StreamInfo> {
-    const info = this.#machine.stream(name)
+    const info = this.#machine.streams.info(name)
     if (info === undefined) throw noSuchStreamError(name)
     const offsets: number[] = []
-    for (const found of this.#machine.findTime(name, wallMs)!) {
+    for (const found of this.#machine.streams.findTime(name, wallMs)!) {
       offsets.push(typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs))
     }
     // The stream may have been trimmed, grown or replaced during the search.
-    const now = this.#machine.stream(name)
+    const now = this.#machine.streams.info(name)
     if (now?.identity !== info.identity || now.partitions.length !== offsets.length) return this.infoAt(name, wallMs)
     return { ...now, offsetsAtTime: offsets.map((offset, number) => Math.max(offset, now.partitions[number]!.first)) }
   }
@@ -73,7 +71,7 @@ export class StreamReads {
   whenReadable(name: string, cursor: StreamCursor, done: (unseen: StreamCursor) => void): void {
     let unseen = cursor
     const isReadable = () => {
-      const plan = this.#machine.planRead(name, unseen, 1, 1)
+      const plan = this.#machine.streams.planRead(name, unseen, 1, 1)
       if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
       // Continue the next search where this one ended. This also pins the start of a reader that asked for the oldest
       // offset, so that it misses no message that arrives now.
@@ -147,22 +145,23 @@ export class StreamReads {
     throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
   }
 
-  store(name: string): NonNullable<ReturnType<Machine['storeOf']>> {
-    const store = this.#machine.storeOf(name)
+  store(name: string): NonNullable<ReturnType<Machine['streams']['storeOf']>> {
+    const store = this.#machine.streams.storeOf(name)
     if (store !== undefined) return store
-    if (this.#machine.stream(name) !== undefined) throw new MeshError('Precondition', notAStoreText(name))
+    if (this.#machine.streams.info(name) !== undefined) throw new MeshError('Precondition', notAStoreText(name))
     throw new MeshError('NotFound', streamNameProblem(name) ?? `there is no store '${name}'`)
   }
 
   #plan(name: string, cursor: StreamCursor): ReadPlan {
-    const plan = this.#machine.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
-    if (plan === undefined) throw this.#machine.stream(name) === undefined ? noSuchStreamError(name) : replaced(name)
+    const plan = this.#machine.streams.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
+    if (plan === undefined)
+      throw this.#machine.streams.info(name) === undefined ? noSuchStreamError(name) : replaced(name)
     return plan
   }
 
   async #readKey(name: string, cursor: StreamCursor, key: string): Promise<StreamPage> {
     const machine = this.#machine
-    const { maxKeys, partitions } = machine.stream(name)!
+    const { maxKeys, partitions } = machine.streams.info(name)!
     if (maxKeys === undefined) throw new MeshError('Precondition', `the stream '${name}' does not keep keys`)
     const { offsets } = this.#plan(name, cursor)
     const { keyEnd, ends = [] } = cursor
@@ -170,7 +169,7 @@ export class StreamReads {
     if (keyEnd !== undefined && keyEnd >= next) throw messagesMissingError(name)
     const end = Math.max(from, Math.min(keyEnd === undefined ? next : keyEnd + 1, ends[0] ?? next))
     const source = { machine, bodies: this.#bodies, segments: this.#options.segments() }
-    const last = keyEnd ?? machine.lastOffsetOf(name, key)
+    const last = keyEnd ?? machine.streams.lastOffsetOf(name, key)
     const chain = await readChain(source, { stream: name, key, from, end, last })
     // During the read, the stream may have been replaced, or its messages sealed or removed.
     const now = this.#plan(name, cursor)
@@ -179,7 +178,7 @@ export class StreamReads {
       if (!chain.isWhole && now.gap !== undefined) return { offsets, ranges: [], gap: now.gap }
       return pageOf(offsets, chain, { partition: 0, end })
     }
-    const location = machine.placeOf(name, chain.lostUntil - 1)
+    const location = machine.streams.placeOf(name, chain.lostUntil - 1)
     if (location === undefined || !(chain.isFinal || 'envelope' in location)) return this.#readKey(name, cursor, key)
     if (!chain.isFinal && !chain.isLost) throw messagesMissingError(name)
     return { offsets, ranges: [], gap: [0, from, Math.min(chain.lostUntil, end) - from] }

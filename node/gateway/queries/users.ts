@@ -33,14 +33,14 @@ export function userQuery(
 }
 
 function infosOf(machine: Machine): UserInfo[] {
-  return machine.users().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => ({
+  return machine.users.all().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => ({
     user: name,
     hasPassword: password !== '',
     tokens: [...tokens.keys()],
     ...(accessKeys.size > 0 && { accessKeys: [...accessKeys] }),
     rights,
     ...(Object.keys(denied).length > 0 && { denied }),
-    ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.usage(name) }),
+    ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.users.usage(name) }),
   }))
 }
 

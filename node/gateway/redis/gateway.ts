@@ -13,7 +13,7 @@ import { SealedReads } from './sealed-ids.ts'
 
 export interface RedisGatewayOptions extends StreamBodiesOptions {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'watchQueues' | 'segments'>
+    readonly machine: Pick<Machine, 'redis' | 'watchQueues' | 'streams'>
     readonly isAlone: boolean
     readonly wallNow: () => number
   }
@@ -34,7 +34,7 @@ export class RedisGateway {
     this.#bodies = new StreamBodies(options)
     this.#sealed = new SealedReads(
       options.segments,
-      ({ name }) => !options.replica.machine.segments().some((each) => each.name === name),
+      ({ name }) => !options.replica.machine.streams.segments().some((each) => each.name === name),
     )
   }
 

@@ -10,7 +10,7 @@ import { missedAt } from '../stream/group-progress.ts'
  * Yields the rows of each group whose name comes after `after`, in the order of names. A group has a row for each of
  * its streams, or just for the stream `only`. Entries may be applied between two groups.
  */
-export function* consumerGroupStats(state: State, after: string, only?: string): Generator<ConsumerGroupStats[]> {
+export function* consumerGroupStats(state: State, after = '', only?: string): Generator<ConsumerGroupStats[]> {
   const { byName } = state.consumerGroups
   const readStreams = new Map<string, string[]>()
   for (const { name: stream, redisGroups } of state.streams.values()) {

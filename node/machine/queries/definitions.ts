@@ -5,7 +5,7 @@ import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
 import { definedSchedules } from './schedules.ts'
-import { definedStreams } from './streams/briefs.ts'
+import { definedStreams } from './streams/descriptions.ts'
 import { virtualHostNames } from './virtual-hosts.ts'
 
 /** The prefix of the cursor for a page of schedules. No queue name begins with it. */

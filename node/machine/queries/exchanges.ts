@@ -13,7 +13,7 @@ export function exchangeState(state: State, name: string): ExchangeState | undef
 }
 
 /** The exchanges whose names come after the given one, sorted. They may come and go while they are listed. */
-export function* exchangeRows({ exchanges }: State, after: string): IterableIterator<ExchangeRow> {
+export function* exchangeRows({ exchanges }: State, after = ''): IterableIterator<ExchangeRow> {
   for (const name of [...exchanges].map((each) => each.name).sort()) {
     const exchange = exchanges.get(name)
     if (exchange === undefined || name <= after) continue

@@ -36,7 +36,7 @@ export function* listCopies(
   which: MessageState,
   after: ListCursor | undefined,
   most: number,
-  filter: DeadLetterFilter,
+  filter: DeadLetterFilter = {},
 ): Generator<undefined, ListedCopy[]> {
   const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, wallOf(state, 0)], most)
   yield* { ready: listReady, delayed: listDelayed, 'in-flight': listHeld }[which](state, queue, page, filter)
@@ -76,7 +76,7 @@ function* listDelayed(
   state: State,
   { backlog }: Queue,
   page: ListPage,
-  filter: DeadLetterFilter,
+  filter: DeadLetterFilter = {},
 ): Generator<undefined> {
   for (const { messages, isByClock, isOwn } of delayedLists(backlog.captureDelayed())) {
     const rankOf = (_run: MessageRun, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)

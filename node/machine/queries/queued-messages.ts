@@ -99,7 +99,7 @@ export function* locateCopies(
   state: State,
   queue: Queue,
   wanted: LogPositions,
-  filter: DeadLetterFilter,
+  filter: DeadLetterFilter = {},
 ): Generator<undefined, QueuedCopy[]> {
   const copies: QueuedCopy[] = []
   const visit: Visitor = (run, describe) => {
@@ -118,7 +118,7 @@ export function* locateCopies(
  * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyFed` leaves
  * out the messages without explicit order keys, which cannot be from a backfill.
  */
-export function* entriesOf(state: State, queue: Queue, onlyFed: boolean): Generator<undefined, Float64Array> {
+export function* entriesOf(state: State, queue: Queue, onlyFed = false): Generator<undefined, Float64Array> {
   const indexes: number[] = []
   const note = (index: number) => {
     if (index !== indexes.at(-1)) indexes.push(index)

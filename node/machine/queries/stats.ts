@@ -10,7 +10,7 @@ import { boundTo } from './exchanges.ts'
 import { groupStatsOf, readyIn } from './groups.ts'
 
 /** The statistics of a queue. They include the effective settings, whether declared or overridden. */
-export interface QueueStats extends QueueFigures {
+export interface QueueStats extends QueueStatsWithoutBindings {
   /** The topic patterns that the queue is bound to, sorted. */
   readonly bindings: readonly string[]
   /** Bindings that lead from exchanges to the queue. Absent: none. */
@@ -18,7 +18,7 @@ export interface QueueStats extends QueueFigures {
 }
 
 /** The statistics of a queue without its bindings, of which there may be many. */
-export interface QueueFigures extends BaseQueueStats, ChangeableSettings {
+export interface QueueStatsWithoutBindings extends BaseQueueStats, ChangeableSettings {
   readonly paused: boolean
   /** The settings that an operator has set, sorted. They win over those that an application declares. */
   readonly overridden?: readonly string[]
@@ -56,7 +56,7 @@ export interface RedriveStats {
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 
-export interface SessionSummary {
+export interface SessionInfo {
   readonly session: number
   readonly name: string
   /** The session's user. Empty if its client logged in with a token of the configuration, or without credentials. */
@@ -78,17 +78,17 @@ export interface SessionSummary {
 export function statsOf(state: State, queue: Queue): QueueStats {
   const sources = boundTo(state, queue)
   const bindings = [...queue.bindings].sort()
-  return { ...figuresOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
+  return { ...statsWithoutBindingsOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
 }
 
-/** The effective settings and the number of ready messages. Unlike `figuresOf`, it does not count the consumers. */
-export function briefOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
+/** The effective settings and the number of ready messages. Unlike `statsWithoutBindingsOf`, it does not count the consumers. */
+export function queueInfoOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
   const { durable, owner, settings } = queue
   const ready = readyIn(queue)
   return { durable, exclusive: owner !== undefined, ready, ...settings, ...state.overrides.of(queue) }
 }
 
-export function figuresOf(state: State, queue: Queue): QueueFigures {
+export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWithoutBindings {
   const overrides = state.overrides.of(queue)
   const overridden = Object.keys(overrides).sort()
   const redrives = [...state.redrives.values()].filter((redrive) => redrive.queue === queue).map(redriveStats)
@@ -169,7 +169,7 @@ export function isPresent({ session }: Consumer): boolean {
   return session.attached !== undefined || session.grace.slot >= 0
 }
 
-export function summaryOf(session: Session): SessionSummary {
+export function sessionInfoOf(session: Session): SessionInfo {
   return {
     session: session.id,
     name: session.name,

@@ -1,6 +1,7 @@
 /** All methods that a client sends before it closes take effect. The clients here do not await replies. */
 
 import { describe, expect, it } from 'vitest'
+import { replicaViewOf } from '../../../node/adapter-context.ts'
 import { Channel } from '../../../node/adapters/amqp/channel.ts'
 import type { ChannelContext } from '../../../node/adapters/amqp/channel-context.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
@@ -176,7 +177,7 @@ it('a close fails if a publish without a confirm was lost', async () => {
     host: root,
   } as unknown as ChannelContext
   const channel = new Channel(host, 1, {
-    replica: new Machine(),
+    replica: replicaViewOf(new Machine()),
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),
     auditOf: () => undefined,

@@ -5,6 +5,7 @@
 
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { replicaViewOf } from '../../../node/adapter-context.ts'
 import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
@@ -86,7 +87,7 @@ beforeAll(async () => {
           logger: { ...silentLogger, error: (_, fields) => void logged.push(fields) },
           serverProperties: { product: 'meshmq' },
           isDiskFull: () => isFull,
-          openVirtualHost: (name, user) => openVirtualHost(new Machine(), name, user),
+          openVirtualHost: (name, user) => openVirtualHost(replicaViewOf(new Machine()), name, user),
           bodyBytesMax: 16 * MIB,
           largeBodies,
           handshakeTimeoutMs,

@@ -47,7 +47,7 @@ describe('a handler that blocks the event loop', () => {
       expect(await dead()).toEqual(['poison'])
       expect(handled.filter((body) => body === 'poison')).toHaveLength(2)
       expect(new Set(handled).size).toBe(6)
-      expect(node.world.machine.queueStats('jobs')).toMatchObject({ ready: 0, unsettled: 0 })
+      expect(node.world.machine.queues.stats('jobs')).toMatchObject({ ready: 0, unsettled: 0 })
     },
   )
 
@@ -96,7 +96,7 @@ describe('a handler that hangs', () => {
     await send(['a', 'b', 'c'])
     await node.until(jobs.consume(hang, { concurrency: 1, prefetch: 3, autoExtend }))
     await node.pass(10_000)
-    expect(node.world.machine.queueStats('jobs')).toMatchObject({ ready: 3, unsettled: 0, delivered: 3 })
+    expect(node.world.machine.queues.stats('jobs')).toMatchObject({ ready: 3, unsettled: 0, delivered: 3 })
     expect(warnings.filter((text) => text.includes('gets no more until it is ready'))).toHaveLength(1)
     const done = await healthy()
     await node.pass(100)
@@ -139,7 +139,7 @@ it('a loop that hangs between two messages returns its buffer, and continues at 
   const messages = jobs.consume({ autoExtend: { maxMs: TIMEOUT_MS } })
   await node.until((await node.until(messages.next())).value.ack())
   await node.pass(3_000)
-  expect(node.world.machine.queueStats('jobs')).toMatchObject({ ready: 2, unsettled: 0 })
+  expect(node.world.machine.queues.stats('jobs')).toMatchObject({ ready: 2, unsettled: 0 })
   expect((await node.until(messages.next())).value).toMatchObject({ body: 'b', attempt: 1 })
 })
 

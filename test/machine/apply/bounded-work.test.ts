@@ -23,7 +23,7 @@ function withManyOpen() {
   const consumers = [1, 2, 3, 4, 5, 6, 7, 8].map(() => client.consume('q', 5000, NEVER_MS).consumer)
   publish(client, 40_000)
   world.finish()
-  const stats = () => world.machine.queueStats('q')!
+  const stats = () => world.machine.queues.stats('q')!
   expect(stats()).toMatchObject({ ready: 0, unsettled: 40_000 })
   return { world, client, consumers, stats }
 }
@@ -111,7 +111,7 @@ describe('a requeue that exceeds the work budget of one entry', () => {
     ])
     client.control({ type: 'deleteQueue', queue: 'q' })
     world.finish()
-    expect(world.machine.session(client.session)).toMatchObject({ unsettled: 0, consumers: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ unsettled: 0, consumers: 0 })
   })
 
   it('survives the deletion of its queue', () => {
@@ -121,7 +121,7 @@ describe('a requeue that exceeds the work budget of one entry', () => {
     const other = world.open()
     expect(codeOf(other.control({ type: 'deleteQueue', queue: 'q' }))).toBe('ok')
     world.finish()
-    expect(world.machine.session(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
     const { routedCopies, dropped } = world.machine.totals
     expect(dropped).toBe(routedCopies)
     expect(world.machine.nextTimerMs()).toBeGreaterThan(world.machine.timeMs)
@@ -138,9 +138,9 @@ describe('a boot with more sessions than one entry may process', () => {
     const frame: TestFrame = { kind: 'publish', session: last, epoch: last, sequence: 1, seen: 0, topics: ['a'] }
     const second = world.apply(frame)
     expect(second).toContainEqual({ type: 'staleFrame', session: last, epoch: last })
-    expect([...world.machine.sessionsOf('n1')]).toEqual([])
+    expect([...world.machine.sessions.attachedTo('n1')]).toEqual([])
     const { effects } = world.finish()
-    expect(world.machine.session(last)!.attachment).toBeUndefined()
+    expect(world.machine.sessions.get(last)!.attachment).toBeUndefined()
     expect(countOf([...first, ...second, ...effects], 'detached')).toBe(20_000)
   })
 
@@ -154,7 +154,7 @@ describe('a boot with more sessions than one entry may process', () => {
     expect(back.filter((effect) => effect.type === 'attached')).toHaveLength(1)
     expect(back).toContainEqual(expect.objectContaining({ type: 'detached', reason: 'nodeLost' }))
     world.finish()
-    expect([...world.machine.sessionsOf('n1')].map(({ session }) => session)).toEqual([sessions.at(-1)])
+    expect([...world.machine.sessions.attachedTo('n1')].map(({ session }) => session)).toEqual([sessions.at(-1)])
   })
 
   it('lets its leases count from its end', () => {
@@ -163,12 +163,12 @@ describe('a boot with more sessions than one entry may process', () => {
     world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
     world.timeMs += 4999
     world.finish()
-    expect(world.machine.session(sessions.at(-1)!)).toBeDefined()
+    expect(world.machine.sessions.get(sessions.at(-1)!)).toBeDefined()
     world.advance(1)
-    expect(world.machine.session(sessions[0]!)).toBeUndefined()
-    expect(world.machine.session(sessions.at(-1)!)).toBeDefined()
+    expect(world.machine.sessions.get(sessions[0]!)).toBeUndefined()
+    expect(world.machine.sessions.get(sessions.at(-1)!)).toBeDefined()
     world.finish()
-    expect(world.machine.session(sessions.at(-1)!)).toBeUndefined()
+    expect(world.machine.sessions.get(sessions.at(-1)!)).toBeUndefined()
   })
 })
 
@@ -187,7 +187,7 @@ describe('a deleted queue with more consumers than one entry may process', () =>
     const attached = last.attach()
     expect(attached).toContainEqual(expect.objectContaining({ type: 'attached', consumers: [] }))
     const rest = world.finish()
-    expect(world.machine.session(last.session)).toMatchObject({ consumers: 0 })
+    expect(world.machine.sessions.get(last.session)).toMatchObject({ consumers: 0 })
     expect(countOf([...effects, ...attached, ...rest.effects], 'cancelled')).toBe(20_000)
   })
 })
@@ -202,10 +202,10 @@ describe('sessions that end with more exclusive queues than one entry may proces
       world.apply(...Array.from({ length: 1000 }, (_, i) => declare(i)))
     }
     world.apply(...clients.map((client) => client.controlFrame({ type: 'closeSession' })))
-    expect(world.machine.queueNames().length).toBe(20_000 - WORK_PER_ENTRY_MAX)
+    expect(world.machine.queues.names().length).toBe(20_000 - WORK_PER_ENTRY_MAX)
     expect(codeOf(world.open().control({ type: 'declareQueue', queue: 'q19999' }))).toBe('ok')
     world.finish()
-    expect(world.machine.queueNames()).toEqual(['q19999'])
+    expect(world.machine.queues.names()).toEqual(['q19999'])
   })
 })
 
@@ -260,7 +260,7 @@ describe('more due messages than one entry may process', () => {
       client.settle(consumer, 1, count, 'released', 1_000_000)
       client.control({ type: 'cancel', consumer })
     }
-    const delayed = () => names.map((name) => world.machine.queueStats(name)?.delayed)
+    const delayed = () => names.map((name) => world.machine.queues.stats(name)?.delayed)
     expect(delayed()).toEqual(names.map(() => count))
     world.advance(1_000_000)
     expect(delayed().filter((left) => left === count)).toHaveLength(2)

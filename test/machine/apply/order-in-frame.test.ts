@@ -19,7 +19,7 @@ describe('a message that a full queue dead-letters', () => {
   it('is enqueued after the other messages of its frame', () => {
     const { world, client } = withDeadLetterTopic()
     client.publish('#a', '#a', '#b')
-    expect(world.machine.peek('b', 9)!.positions).toEqual([2, 1])
+    expect(world.machine.queues.peek('b', 9)!.positions).toEqual([2, 1])
   })
 
   it('comes before them in machine version 4, whose checkpoints can be restored nevertheless', () => {

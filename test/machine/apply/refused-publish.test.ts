@@ -23,7 +23,7 @@ describe('publishes rejected because the disks are full', () => {
   it('consume their sequences, get one outcome each and reach no queue', () => {
     const { world, client, refused } = scene()
     expect(world.apply(refused('a', 'b'))).toMatchObject([diskFull(4), diskFull(5), { type: 'confirm', upTo: 5 }])
-    expect(world.machine.queueStats('q')).toMatchObject({ published: 0, unsettled: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ published: 0, unsettled: 0 })
     expect(world.machine.totals).toMatchObject({ published: 0, unroutable: 0 })
     expect(messagesOf(client.publish('c'))).toHaveLength(1)
   })
@@ -39,7 +39,7 @@ describe('publishes rejected because the disks are full', () => {
     ])
     const late = { ...(client.publishAt(6, 'c', 'd') as PublishFrame), kind: 'refused' } as const
     expect(world.apply(late)).toMatchObject([diskFull(7), { type: 'confirm', upTo: 7 }])
-    expect(world.machine.queueStats('q')).toMatchObject({ published: 1, unsettled: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ published: 1, unsettled: 1 })
   })
 
   it('cause a gap effect after a gap, and are stale under another epoch', () => {
@@ -47,7 +47,7 @@ describe('publishes rejected because the disks are full', () => {
     const ahead = { ...(client.publishAt(6, 'a') as PublishFrame), kind: 'refused' } as const
     expect(world.apply(ahead)).toMatchObject([{ type: 'gap', expected: 4 }])
     expect(typesOf(world.apply({ ...ahead, sequence: 4, epoch: 1 }))).toEqual(['staleFrame'])
-    expect(world.machine.session(client.session)).toMatchObject({ lastSequence: 3 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ lastSequence: 3 })
   })
 
   it('wait for capacity for their outcomes like any other rejection, and are dropped once seen', () => {
@@ -60,10 +60,10 @@ describe('publishes rejected because the disks are full', () => {
       { type: 'confirm', upTo: max + 3 },
       { type: 'gap', expected: max + 4 },
     ])
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: max })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: max })
     client.seen = max + 3
     client.settleItems()
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 0 })
     expect(world.apply(frame)).toMatchObject([diskFull(max + 4), { type: 'confirm' }])
   })
 
@@ -72,6 +72,6 @@ describe('publishes rejected because the disks are full', () => {
     client.publish('a')
     world.apply(refused('b'))
     client.settle(consumer, 1, 1)
-    expect(world.machine.queueStats('q')).toMatchObject({ unsettled: 0, settled: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ unsettled: 0, settled: 1 })
   })
 })

@@ -23,7 +23,7 @@ describe('sequences', () => {
     const frame = client.publishFrame('a', 'a')
     world.apply(frame)
     expect(world.apply(frame)).toMatchObject([{ type: 'confirm', upTo: 4 }])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 2 })
   })
 
   it('apply the messages behind the repeated ones of a frame', () => {
@@ -32,7 +32,7 @@ describe('sequences', () => {
     client.queue('q', '#')
     client.publish('a', 'a')
     expect(world.apply(client.publishAt(4, 'a', 'b', 'c'))).toMatchObject([{ type: 'confirm', upTo: 6 }])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 4 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 4 })
   })
 
   it('reject a frame after a gap without effect, and name the expected sequence', () => {
@@ -43,8 +43,8 @@ describe('sequences', () => {
     expect(world.apply(client.controlFrame({ type: 'deleteQueue', queue: 'q' }, 5))).toMatchObject([
       { type: 'gap', expected: 3 },
     ])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0 })
-    expect(world.machine.session(client.session)).toMatchObject({ lastSequence: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ lastSequence: 2 })
   })
 
   it('validate each message of a frame separately', () => {
@@ -57,7 +57,7 @@ describe('sequences', () => {
       { type: 'outcome', outcome: { sequence: 6, code: 'Validation' } },
       { type: 'confirm', upTo: 6 },
     ])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 2 })
   })
 
   it('resend the original outcome for a duplicate: rejection, result or success', () => {
@@ -73,8 +73,8 @@ describe('sequences', () => {
     const again = frames.map((frame) => world.apply(frame))
     expect(again.slice(1)).toEqual(first.slice(1))
     expect(again[0]).toMatchObject([{ outcome: { sequence: 2, code: 'Validation' } }, { type: 'confirm', upTo: 5 }])
-    expect(world.machine.queueNames()).toEqual(['q'])
-    expect(world.machine.listeners('x')).toHaveLength(1)
+    expect(world.machine.queues.names()).toEqual(['q'])
+    expect(world.machine.sessions.listeners('x')).toHaveLength(1)
   })
 
   it('keep outcomes that are not plain success until the client has seen them', () => {
@@ -84,20 +84,20 @@ describe('sequences', () => {
     world.apply(frame)
     client.control({ type: 'declareQueue', queue: 'q' })
     client.publish('no topic')
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 2 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 2 })
     client.seen = 2
     client.settleItems()
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 1 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 1 })
     expect(world.apply(frame)).toMatchObject([{ type: 'outcome', outcome: { sequence: 1 } }])
     client.seen = 1_000_000
     client.settleItems()
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 0, lastSequence: 3 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 0, lastSequence: 3 })
     // What the client cannot have seen yet is kept all the same.
     client.publish('no topic')
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 1, lastSequence: 4 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 1, lastSequence: 4 })
     client.seen = 4
     client.settleItems()
-    expect(world.machine.session(client.session)).toMatchObject({ outcomes: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ outcomes: 0 })
   })
 
   it('give an attached client all outcomes that it has not seen', () => {
@@ -145,12 +145,12 @@ describe('sequences', () => {
     const { epoch, session } = client
     client.attach()
     expect(world.apply(old)).toEqual([{ type: 'staleFrame', session, epoch }])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0 })
     expect(world.apply({ ...old, session: 12345 } as never)).toMatchObject([{ type: 'staleFrame', session: 12345 }])
     client.sequence = 3
     client.control({ type: 'closeSession' })
     expect(typesOf(client.control({ type: 'declareQueue', queue: 'z' }))).toEqual(['staleFrame'])
-    expect(world.machine.queueNames()).toEqual(['q'])
+    expect(world.machine.queues.names()).toEqual(['q'])
   })
 
   it('reject an unknown command under its sequence', () => {
@@ -159,6 +159,6 @@ describe('sequences', () => {
     for (const type of ['explode', 'toString', '__proto__', 7]) {
       expect(codeOf(client.control({ type } as never))).toBe('Validation')
     }
-    expect(world.machine.session(client.session)).toMatchObject({ lastSequence: 4 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ lastSequence: 4 })
   })
 })

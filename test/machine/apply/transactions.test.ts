@@ -32,8 +32,8 @@ function scene(version = 4) {
     apply(transactionOf(client, acks, messages))
   const ack = (delivery: number): DeliveryAck => ({ consumer, delivery })
   const state = () => {
-    const { unsettled, settled } = world.machine.queueStats('orders')!
-    return { unsettled, settled, done: world.machine.queueStats('done')!.published }
+    const { unsettled, settled } = world.machine.queues.stats('orders')!
+    return { unsettled, settled, done: world.machine.queues.stats('done')!.published }
   }
   return { world, client, consumer, apply, transact, ack, state }
 }

@@ -57,7 +57,7 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       const overrun = Math.max(...frames.map((each) => (each.kind === 'control' && overruns[each.command.type]) || 0))
       const hasPipeline = frames.some((each) => 'pipeline' in each)
       expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, overrun, hasPipeline)
-      for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
+      for (const each of senders) each.sequence = (world.machine.sessions.get(each.session)?.lastSequence ?? 0) + 1
       world.advance(1)
       follow()
       expectBounded(world.machine)
@@ -89,7 +89,7 @@ it('Commands that an entry leaves over take effect when they are sent again', ()
     expectBounded(world.machine)
   }
   expect(entries).toBeGreaterThan(1)
-  expect(world.machine.queueStats('many.7')).toMatchObject({ maxAttempts: 20 })
+  expect(world.machine.queues.stats('many.7')).toMatchObject({ maxAttempts: 20 })
 })
 
 it('Messages of many sizes for many queues are cut off at the budget, and not after it', () => {
@@ -109,5 +109,5 @@ it('Adopting a prefix counts its scan of all queues as work', () => {
   const fitting = Math.ceil(constants.COMMAND_WORK_PER_ENTRY_MAX / queues)
   const adopt = (i: number) => client.controlFrame({ type: 'addVirtualHost', virtualHost: `v${i}`, adopt: true })
   world.apply(...Array.from({ length: 2 * fitting }, (_, i) => adopt(i)))
-  expect(world.machine.prefixes.size).toBe(fitting)
+  expect(world.machine.routing.prefixes.size).toBe(fitting)
 })

@@ -147,7 +147,7 @@ describe('a machine restored in the middle of work', () => {
       world.apply(...Array.from({ length: 1000 }, (_, i) => declare(i)))
     }
     world.apply(...clients.map((client) => client.controlFrame({ type: 'closeSession' })))
-    const left = world.machine.queueNames()
+    const left = world.machine.queues.names()
     expect(left.length).toBe(17_000 - WORK_PER_ENTRY_MAX)
     world.open().control({ type: 'deleteQueue', queue: left[0]! })
     world.finish()
@@ -244,7 +244,7 @@ describe('the references of a checkpoint', () => {
       for (const stream of model.streams) {
         const { name, partitions, delayed } = stream
         // The machine chooses when a message that has reached its age is removed.
-        const stats = machine.stream(name)!.partitions
+        const stats = machine.streams.info(name)!.partitions
         const held = partitions.flatMap(({ messages, sealed }, number) =>
           isStore(stream)
             ? [...lastsOf(stream).values()].map(({ offset }) => messages[offset]!)
@@ -299,7 +299,7 @@ describe('the references of a checkpoint', () => {
     client.settle(consumer, 1, 1, 'released', 500)
     client.control({ type: 'cancel', consumer })
     client.consume('q', 1)
-    const stats = world.machine.queueStats('q')
+    const stats = world.machine.queues.stats('q')
     expect(stats).toMatchObject({ ready: 3, unsettled: 1, delayed: 1 })
     const reader = new CheckpointReader()
     for (const chunk of world.machine.checkpoint().chunks()) reader.push(chunk)

@@ -108,13 +108,13 @@ describe('the sources of a dead-letter queue', () => {
     const { machine } = withManyQueues()
     // The overrides of each queue are cached in a WeakMap.
     const lookUp = vi.spyOn(WeakMap.prototype, 'get')
-    const sources = machine.deadLetterSources('dead')
+    const sources = machine.queues.deadLetterSources('dead')
     expect([lookUp.mock.calls.length < 10, sources]).toEqual([true, ['q0', 'q1']])
   })
 
   it('follow declarations, deletions and overrides, also after a restore', () => {
     const { world, client, configure, set } = scene()
-    const sources = () => ['x', 'y'].map((name) => world.machine.deadLetterSources(name).sort().join())
+    const sources = () => ['x', 'y'].map((name) => world.machine.queues.deadLetterSources(name).sort().join())
     for (const name of ['x', 'y', 'plain']) configure(name)
     for (const name of ['a', 'b', 'c', 'd']) configure(name, { deadLetter: 'x' })
     configure('a', { deadLetter: 'y' })

@@ -37,8 +37,8 @@ describe('the hash of the state', () => {
 
   it('does not change when the machine is queried', () => {
     const query = ({ world }: Scene) => {
-      world.machine.listeners('a')
-      world.machine.queueStats('q')
+      world.machine.sessions.listeners('a')
+      world.machine.queues.stats('q')
       world.machine.nextTimerMs()
       world.machine.stateHash()
     }

@@ -20,12 +20,12 @@ describe('the defaults of protocols', () => {
     const bindingsAfterBatchOf = (user: string) => {
       const batch = { partition: 0, timestampMs: undefined, producer: undefined }
       expect(codeOf(world.apply({ ...world.open({ user }).publishFrame('s'), batch }))).toBe('ok')
-      return world.machine.stream('s')!.bindings
+      return world.machine.streams.info('s')!.bindings
     }
     byRedis({ type: 'append', name: 's', count: 1, creates: true })
     expect([bindingsAfterBatchOf('bob'), bindingsAfterBatchOf('cat')]).toEqual([[], ['s']])
     byRedis({ type: 'delete', name: 's' })
-    expect(world.machine.stream('s')).toBeUndefined()
+    expect(world.machine.streams.info('s')).toBeUndefined()
   })
 
   it('of an AMQP queue outlast the upgrade and writes of older sessions, and yield to a declaration', () => {
@@ -35,9 +35,9 @@ describe('the defaults of protocols', () => {
     configure('q', { maxAttempts: 1 })
     world.raise(6)
     send('q', {})
-    expect(world.machine.queueBrief('q')!.deadLetter).toEqual({ drop: true })
+    expect(world.machine.queues.info('q')!.deadLetter).toEqual({ drop: true })
     configure('q', { maxAttempts: 1 })
-    expect(world.machine.queueBrief('q')!.deadLetter).toBeUndefined()
+    expect(world.machine.queues.info('q')!.deadLetter).toBeUndefined()
   })
 
   it.each([{ count: 2 }, { ageMs: 1000 }, { bytes: 1 }])(
@@ -50,7 +50,7 @@ describe('the defaults of protocols', () => {
         )
       world.advance(1000)
       expect(codeOf(client.control({ type: 'declareStream', stream: 's', retention }))).toBe('ok')
-      expect(world.machine.stream('s')!.partitions).toMatchObject([{ first: 0, next: 3 }])
+      expect(world.machine.streams.info('s')!.partitions).toMatchObject([{ first: 0, next: 3 }])
     },
   )
 

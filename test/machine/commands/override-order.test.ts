@@ -8,6 +8,6 @@ it('a node that has restarted lists the overridden settings of a queue in the sa
   client.control({ type: 'declareQueue', queue: 'q' })
   client.control({ type: 'overrideSettings', queues: 'q', settings: { ttlMs: 50, maxAttempts: 2 } })
   for (const machine of [world.machine, restoredFrom(bytesOf(world.machine.checkpoint()))]) {
-    expect(machine.queueStats('q')!.overridden).toEqual(['maxAttempts', 'ttlMs'])
+    expect(machine.queues.stats('q')!.overridden).toEqual(['maxAttempts', 'ttlMs'])
   }
 })

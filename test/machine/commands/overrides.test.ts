@@ -25,7 +25,7 @@ it('An override wins over the declared setting until it is unset, and also appli
   expect(set('jobs', 200)).toBe('ok')
   declare('jobs', { visibilityTimeoutMs: 150 })
   expect(timeoutOf('jobs')).toBe(200)
-  expect(world.machine.queueStats('jobs')).toMatchObject({
+  expect(world.machine.queues.stats('jobs')).toMatchObject({
     visibilityTimeoutMs: 200,
     overridden: ['visibilityTimeoutMs'],
   })
@@ -35,7 +35,7 @@ it('An override wins over the declared setting until it is unset, and also appli
   set('jobs', null)
   set('later.*', null)
   expect([timeoutOf('jobs'), timeoutOf('later.a')]).toEqual([150, 30_000])
-  expect(world.machine.overrides()).toEqual([])
+  expect(world.machine.queues.overrides()).toEqual([])
 })
 
 it('The most specific override applies, and on a tie the latest', () => {
@@ -62,8 +62,8 @@ it('A checkpoint keeps the settings of operators and their order', () => {
   declare('a.b')
   for (const pattern of ['a.*', '*.b', 'a.*']) set(pattern, pattern === 'a.*' ? 7 : 8)
   const restored = restoredFrom(bytesOf(world.machine.checkpoint()))
-  expect(restored.overrides()).toEqual(world.machine.overrides())
-  expect(restored.queueStats('a.b')).toMatchObject({ visibilityTimeoutMs: 7 })
+  expect(restored.queues.overrides()).toEqual(world.machine.queues.overrides())
+  expect(restored.queues.stats('a.b')).toMatchObject({ visibilityTimeoutMs: 7 })
   expect(restored.stateHash()).toBe(world.machine.stateHash())
 })
 
@@ -78,7 +78,7 @@ it('Bad settings of operators are rejected, and so are settings for too many pat
   expect(rejection({ settings: { visibilityTimeoutMs: 0 } })).toMatch(/^visibilityTimeoutMs must be a whole number/)
   expect(rejection({ settings: 5 })).toBe('the settings are not a map')
   expect(rejection({ queues: 'a..b', settings: {} })).toContain('forbidden word')
-  expect(world.machine.overrides()).toEqual([])
+  expect(world.machine.queues.overrides()).toEqual([])
   for (let i = 0; i < limits.overridesMax; i++) set(`q${i}`, 5)
   expect([set('one.more', 5), set('q7', 6), set('q7', null), set('one.more', 5)]).toEqual([
     'LimitExceeded',

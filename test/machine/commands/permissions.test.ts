@@ -21,7 +21,7 @@ function scene(version = MACHINE_VERSION) {
   root.queue('b.q', 'b.#')
   const a = world.open({ user: 'a' })
   a.queue('a.q', 'a.#')
-  const ready = (queue: string) => world.machine.queueStats(queue)!.ready
+  const ready = (queue: string) => world.machine.queues.stats(queue)!.ready
   return { world, root, a, change, ready, code: (command: ControlCommand) => codeOf(a.control(command)) }
 }
 
@@ -159,7 +159,7 @@ describe('a user without manage', () => {
     ]
     expect(more.map((fields) => code({ ...own, ...fields }))).toEqual(more.map(() => 'Forbidden'))
     expect(code(own)).toBe('ok')
-    expect(world.machine.user('a')!.password).toBe(HASH)
+    expect(world.machine.users.get('a')!.password).toBe(HASH)
     expect(scene(4).code(own)).toBe('Forbidden')
   })
 })
@@ -206,9 +206,9 @@ describe('a quota', () => {
       'none',
     ])
     root.control({ type: 'deleteQueue', queue: 'a.q' })
-    expect(world.machine.usage('a').dedupIds).toBe(1)
+    expect(world.machine.users.usage('a').dedupIds).toBe(1)
     world.advance(6_000)
-    expect(world.machine.usage('a').dedupIds).toBe(0)
+    expect(world.machine.users.usage('a').dedupIds).toBe(0)
   })
 
   it('of dedup ids also bounds the length of their destinations', () => {

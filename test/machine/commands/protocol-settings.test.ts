@@ -16,7 +16,7 @@ function ofSize(bytes: number): ProtocolSettings {
 
 it('is stored, changed and removed', () => {
   const { world, configure } = scene()
-  const stored = () => world.machine.queueStats('q')!.protocol
+  const stored = () => world.machine.queues.stats('q')!.protocol
   configure('q', { protocol })
   expect(stored()).toEqual(protocol)
   configure('q', { protocol: { name: 'sqs', values: { Policy: '{}' } } })

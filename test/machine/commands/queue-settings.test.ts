@@ -14,7 +14,7 @@ function scene() {
     client,
     declare: (settings: FixedSettings & SettingChanges, mustMatch = false) =>
       client.control({ type: 'configureQueue', queue: 'q', settings, mustMatch }),
-    stats: () => world.machine.queueStats('q'),
+    stats: () => world.machine.queues.stats('q'),
   }
 }
 

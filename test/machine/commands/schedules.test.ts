@@ -15,12 +15,13 @@ function withSchedule(world?: World) {
     made.client.control({ type: 'setSchedule', ...tick, ...changes })
   /** What a leader proposes for the schedule as it is now. */
   const proposal = (): TestFrame => {
-    const { id, revision, runs, dueMs, isPlanned } = machine.schedule('tick')!
+    const { id, revision, runs, dueMs, isPlanned } = machine.schedules.get('tick')!
     const message = { destination: '#q', bytes: Uint8Array.of(0, 1), attributes: { key: 'tick' } }
     const times = { dueMs, scheduledForMs: dueMs, nextMs: dueMs + 1000 }
     return { kind: 'fire', session: id, epoch: revision, sequence: runs + 1, ...times, ...(isPlanned && { message }) }
   }
-  const problem = (aheadMs = 0) => machine.scheduleProblem(machine.schedule('tick')!, machine.wallMs + aheadMs)?.kind
+  const problem = (aheadMs = 0) =>
+    machine.schedules.problemOf(machine.schedules.get('tick')!, machine.wallMs + aheadMs)?.kind
   made.configure('q')
   set()
   made.world.apply(proposal())

@@ -57,10 +57,11 @@ describe('a long queue', () => {
   it('finds a delivery or a retry by its handle alone when there are too many to scan', () => {
     const { world, client, send, change } = withQueue(new World())
     for (let frame = 0; frame < 3; frame++) send('q', ...Array(6000).fill({}))
-    const first = (state: MessageState) => finish(world.machine.list('q', state, undefined, 1)!).map(({ copy }) => copy)
+    const first = (state: MessageState) =>
+      finish(world.machine.queues.list('q', state, undefined, 1)!).map(({ copy }) => copy)
     const ready = first('ready')
     const consumers = [0, 1].map(() => client.consume('q', 9000).consumer)
-    expect(world.machine.queueStats('q')!.unsettled).toBeGreaterThan(SINGLE_MESSAGE_SCAN_MAX)
+    expect(world.machine.queues.stats('q')!.unsettled).toBeGreaterThan(SINGLE_MESSAGE_SCAN_MAX)
     expect(resultOf(change('removeMessages', ready))).toEqual({ count: 0 })
     expect(resultOf(change('removeMessages', first('in-flight')))).toEqual({ count: 1 })
     const held = first('in-flight')
@@ -75,9 +76,9 @@ describe('a listing', () => {
     const { world, send, list, change } = withQueue()
     send('q', {}, { priority: 9 }, {}, {})
     const all = list('ready')
-    const { cursor } = finish(world.machine.list('q', 'ready', undefined, 2)!).at(-1)!
+    const { cursor } = finish(world.machine.queues.list('q', 'ready', undefined, 2)!).at(-1)!
     change('removeMessages', all.slice(0, 2))
-    const rest = finish(world.machine.list('q', 'ready', cursor, 10)!)
+    const rest = finish(world.machine.queues.list('q', 'ready', cursor, 10)!)
     expect(rest.map(({ copy }) => copy.handle.position)).toEqual([2, 3])
   })
 
@@ -85,10 +86,10 @@ describe('a listing', () => {
     const { world, send } = withQueue()
     const clockMs = world.machine.wallMs
     send('q', { deliverAtMs: clockMs + 5000 }, { delayMs: 6000 }, { deliverAtMs: clockMs + 7000 })
-    const { cursor } = finish(world.machine.list('q', 'delayed', undefined, 2)!).at(-1)!
+    const { cursor } = finish(world.machine.queues.list('q', 'delayed', undefined, 2)!).at(-1)!
     world.clockMs = clockMs - 60_000
     world.advance(0)
-    const rest = finish(world.machine.list('q', 'delayed', cursor, 10)!)
+    const rest = finish(world.machine.queues.list('q', 'delayed', cursor, 10)!)
     expect(rest.map(({ copy }) => [copy.handle.position, copy.untilMs])).toEqual([[2, clockMs + 7000]])
   })
 })
@@ -115,7 +116,7 @@ describe('the copies of one message in a dead-letter queue', () => {
     for (const queue of ['a', 'b']) client.settle(client.receive(queue).consumer, 1, 1, 'rejected')
     const [fromA, fromB] = list('ready', DEAD_LETTERS)
     const wanted = new Map([[fromA!.handle.index, [0]]])
-    expect(finish(world.machine.locate(DEAD_LETTERS, wanted, { origin: 'b' })!)).toEqual([fromB])
+    expect(finish(world.machine.queues.locate(DEAD_LETTERS, wanted, { origin: 'b' })!)).toEqual([fromB])
     expect(resultOf(change('redriveMessages', [fromB!, fromB!], DEAD_LETTERS))).toEqual({
       count: 1,
       full: 0,

@@ -132,14 +132,14 @@ describe('a publish', () => {
       { sequence: 2, code: 'Forbidden', message: "the user 'ann' lacks the right 'publish' for 'b.1'" },
       { sequence: 5, code: 'Forbidden', message: "the user 'ann' lacks the right 'queues' for 'other'" },
     ])
-    expect(world.machine.queueStats('all')?.ready).toBe(2)
-    expect(world.machine.queueStats('own')?.ready).toBe(1)
+    expect(world.machine.queues.stats('all')?.ready).toBe(2)
+    expect(world.machine.queues.stats('own')?.ready).toBe(1)
     setPermissions('ann', { publish: ['b.*'] })
     expect(codeOf(ann.publish('b.1'))).toBe('none')
     expect(codeOf(ann.publish('a.1'))).toBe('Forbidden')
     const transaction = { ...ann.publishFrame('b.1', 'a.1'), acks: [] }
     expect(codeOf(world.apply(transaction))).toBe('Forbidden')
-    expect(world.machine.queueStats('all')?.ready).toBe(3)
+    expect(world.machine.queues.stats('all')?.ready).toBe(3)
   })
 })
 
@@ -164,7 +164,7 @@ describe('an exclusive queue', () => {
     expect(codeOf(ann.control({ type: 'bindExchange', exchange: 'x', queue, key: '#' }))).toBe('ok')
     ann.consume(queue)
     setPermissions('ann', { queues: ['own'] })
-    expect(world.machine.queueStats(queue)!.boundTo).toBeUndefined()
+    expect(world.machine.queues.stats(queue)!.boundTo).toBeUndefined()
   })
 })
 
@@ -176,11 +176,11 @@ it('An exclusive queue without consumers loses its bindings with the right to su
   for (const pattern of ['a', 'b']) ann.control({ type: 'bind', queue, pattern })
   ann.control({ type: 'bindExchange', exchange: 'x', queue, key: '#' })
   setPermissions('ann', { queues: [], subscribe: ['b'] })
-  expect(world.machine.queueStats(queue)).toMatchObject({ bindings: ['b'] })
-  expect(world.machine.queueStats(queue)!.boundTo).toBeUndefined()
+  expect(world.machine.queues.stats(queue)).toMatchObject({ bindings: ['b'] })
+  expect(world.machine.queues.stats(queue)!.boundTo).toBeUndefined()
   ann.consume(queue)
   operator.publish('a')
-  expect(world.machine.queueStats(queue)).toMatchObject({ published: 0 })
+  expect(world.machine.queues.stats(queue)).toMatchObject({ published: 0 })
 })
 
 describe('a subscription', () => {
@@ -230,15 +230,15 @@ it('A consumer and a responder end with the right, and others stay', () => {
   const ann = world.open({ user: 'ann' })
   const [lost, kept] = ['own', 'other'].map((queue) => ann.consume(queue).consumer)
   ann.control({ type: 'listen', pattern: 'r' })
-  expect(world.machine.listeners('r')).toHaveLength(1)
+  expect(world.machine.sessions.listeners('r')).toHaveLength(1)
   const effects = setPermissions('ann', { queues: ['other'], respond: [] })
   expect(effects.flatMap((effect) => (effect.type === 'cancelled' ? [effect.consumer] : []))).toEqual([lost])
-  expect(world.machine.listeners('r')).toEqual([])
+  expect(world.machine.sessions.listeners('r')).toEqual([])
   setPermissions('ann', { respond: ['#'] })
-  expect(world.machine.listeners('r')).toHaveLength(1)
+  expect(world.machine.sessions.listeners('r')).toHaveLength(1)
   expect(ann.settle(kept!, 1, 1)).toBeDefined()
   operator.control({ type: 'removeUser', user: 'ann' })
-  expect(world.machine.session(ann.session)?.consumers).toBe(0)
+  expect(world.machine.sessions.get(ann.session)?.consumers).toBe(0)
   expect(codeOf(ann.publish('a'))).toBe('Forbidden')
 })
 
@@ -273,23 +273,23 @@ describe('the command setUser', () => {
     [{ user: 1 }, 'Validation'],
   ])('rejects %j, and changes nothing', (fields, code) => {
     operator.control({ type: 'setUser', user: 'bob', tokens: { a: digestOf('0') } })
-    const before = world.machine.users().length
+    const before = world.machine.users.all().length
     expect(codeOf(operator.control({ type: 'setUser', user, ...(fields as object) }))).toBe(code)
-    expect(world.machine.users()).toHaveLength(before)
+    expect(world.machine.users.all()).toHaveLength(before)
   })
 
   it('changes what it names, and leaves the rest', () => {
     operator.control({ type: 'setUser', user, password: PASSWORD, tokens: { a: digestOf('a'), b: digestOf('b') } })
     setPermissions(user, { publish: ['a'], manage: true })
     operator.control({ type: 'setUser', user, tokens: { a: null, c: digestOf('c') }, rights: { publish: ['b'] } })
-    const ann = world.machine.user(user)!
+    const ann = world.machine.users.get(user)!
     expect(ann.password).toBe(PASSWORD)
     expect([...ann.tokens]).toEqual([
       ['b', digestOf('b')],
       ['c', digestOf('c')],
     ])
     expect(ann.rights).toEqual({ publish: ['b'], manage: true })
-    expect(world.machine.userWithToken(digestOf('a'))).toBeUndefined()
+    expect(world.machine.users.withToken(digestOf('a'))).toBeUndefined()
     operator.control({ type: 'setUser', user, password: null })
     expect(ann.password).toBe('')
   })
@@ -318,7 +318,7 @@ it('A checkpoint has the users and who owns which session', () => {
   const restored = restoredFrom(chunks)
   expect(hexOf(restored.checkpoint().chunks())).toBe(hexOf(chunks))
   expect(restored.inspect(brokenInvariants)).toEqual([])
-  expect(restored.userWithToken(digestOf('a'))?.rights).toEqual(world.machine.user('ann')!.rights)
+  expect(restored.users.withToken(digestOf('a'))?.rights).toEqual(world.machine.users.get('ann')!.rights)
   const forbidden = ann.publishFrame('c')
   const outcome = codeOf(world.apply(forbidden))
   expect(outcome).toBe('Forbidden')
@@ -338,9 +338,9 @@ describe('access keys', () => {
     expect(setKeys('ann', { [idOf(1)]: null })).toBe('ok')
     expect(setKeys('bob', { [idOf(1)]: true })).toBe('ok')
     const restored = restoredFrom(bytesOf(world.machine.checkpoint()))
-    expect([1, 2].map((number) => restored.userWithAccessKey(idOf(number))?.name)).toEqual(['bob', 'ann'])
+    expect([1, 2].map((number) => restored.users.withAccessKey(idOf(number))?.name)).toEqual(['bob', 'ann'])
     operator.control({ type: 'removeUser', user: 'ann' })
-    expect(world.machine.userWithAccessKey(idOf(2))).toBeUndefined()
+    expect(world.machine.users.withAccessKey(idOf(2))).toBeUndefined()
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
@@ -366,7 +366,7 @@ describe('access keys', () => {
     const old = new World()
     old.machine.raise(4)
     expect(setKeys('ann', { [idOf(1)]: true, short: true }, old.open())).toBe('ok')
-    expect(old.machine.userWithAccessKey(idOf(1))).toBeUndefined()
+    expect(old.machine.users.withAccessKey(idOf(1))).toBeUndefined()
   })
 })
 

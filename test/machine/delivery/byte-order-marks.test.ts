@@ -16,6 +16,6 @@ it.each([
     for (const dedupId of [MARK + id, id, MARK + MARK + id, MARK + id]) {
       publishAttributed(world, client, ['a', { dedupId, dedupMs: 60_000 }])
     }
-    expect(world.machine.queueStats('q')!.published).toBe(stored)
+    expect(world.machine.queues.stats('q')!.published).toBe(stored)
   }
 })

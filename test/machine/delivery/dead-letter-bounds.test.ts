@@ -117,10 +117,10 @@ it('Dead letters that one entry cannot route arrive later and in order, despite 
   )
   const twin = restoredFrom(world.machine.checkpoint().chunks())
   let entries = 0
-  for (; world.machine.queueStats(DEAD_LETTERS)!.delayed > 0 && entries < 20; entries++) {
+  for (; world.machine.queues.stats(DEAD_LETTERS)!.delayed > 0 && entries < 20; entries++) {
     world.advance(1)
     twin.apply(world.entries.length, 1, world.entries.at(-1)!)
-    expect(twin.queueStats('q7')).toEqual(world.machine.queueStats('q7'))
+    expect(twin.queues.stats('q7')).toEqual(world.machine.queues.stats('q7'))
   }
   expect(entries).toBeGreaterThan(1)
   expect(twin.stateHash()).toBe(world.machine.stateHash())

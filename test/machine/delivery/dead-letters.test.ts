@@ -19,8 +19,8 @@ function raised() {
   const operate = (queues: string, settings: SettingChanges | null) =>
     codeOf(client.control({ type: 'overrideSettings', queues, settings }))
   const remove = (queue: string) => codeOf(client.control({ type: 'deleteQueue', queue }))
-  const dead = (queue = DEAD_LETTERS) => world.machine.deadLetters(queue)
-  const ready = (queue: string) => world.machine.queueStats(queue)!.ready
+  const dead = (queue = DEAD_LETTERS) => world.machine.queues.deadLetters(queue)
+  const ready = (queue: string) => world.machine.queues.stats(queue)!.ready
   return { world, client, configure, operate, remove, dead, ready }
 }
 
@@ -36,12 +36,12 @@ describe('The default dead-letter queue', () => {
   it('is created by the upgrade, is durable, and gets no published messages', () => {
     const world = new World()
     const client = world.open()
-    expect(world.machine.queueNames()).toEqual([])
+    expect(world.machine.queues.names()).toEqual([])
     world.machine.raise(MACHINE_VERSION)
-    expect(world.machine.queueNames()).toEqual([DEAD_LETTERS])
-    expect(world.machine.queueStats(DEAD_LETTERS)).toMatchObject({ durable: true, exclusive: false, bindings: [] })
+    expect(world.machine.queues.names()).toEqual([DEAD_LETTERS])
+    expect(world.machine.queues.stats(DEAD_LETTERS)).toMatchObject({ durable: true, exclusive: false, bindings: [] })
     client.publish('any.topic')
-    expect(world.machine.queueStats(DEAD_LETTERS)).toMatchObject({ ready: 0 })
+    expect(world.machine.queues.stats(DEAD_LETTERS)).toMatchObject({ ready: 0 })
   })
 
   it('is the one that has this name already', () => {
@@ -50,7 +50,7 @@ describe('The default dead-letter queue', () => {
     client.queue(DEAD_LETTERS, 'a')
     client.publish('a')
     world.machine.raise(MACHINE_VERSION)
-    expect(world.machine.queueStats(DEAD_LETTERS)).toMatchObject({ ready: 1, bindings: ['a'] })
+    expect(world.machine.queues.stats(DEAD_LETTERS)).toMatchObject({ ready: 1, bindings: ['a'] })
   })
 
   it('deletes the messages that are rejected there', () => {
@@ -170,7 +170,7 @@ describe('Dead letters go', () => {
     kill(client, 'jobs')
     expect(dead()).toEqual([])
     expect(world.machine.totals).toMatchObject({ rejected: 1, joined: 0 })
-    expect(world.machine.queueStats('jobs')).toMatchObject({ settled: 1, deadLettered: 0 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ settled: 1, deadLettered: 0 })
     operate('jobs', { maxAttempts: 1 })
     kill(client, 'jobs', 1, 'failed')
     expect(dead()).toEqual([{ queue: 'jobs', reason: 'failed', messages: 1 }])
@@ -193,7 +193,7 @@ describe('The queue that gets the dead letters of another one', () => {
   it('is not made by a command that is rejected', () => {
     const { world, configure } = raised()
     configure('jobs', { deadLetter: 'nobody' })
-    expect(world.machine.queueNames()).toEqual([DEAD_LETTERS])
+    expect(world.machine.queues.names()).toEqual([DEAD_LETTERS])
   })
 
   it('cannot be deleted while an application or an operator names it', () => {
@@ -288,7 +288,7 @@ describe('A redrive', () => {
   it('keeps to its rate, reports its progress, and can be ended', () => {
     const { world, client, redrive, counts } = withDeadLetters()
     const id = redrive({ origin: 'jobs', perSecond: 1 })
-    const under = () => world.machine.queueStats(DEAD_LETTERS)!.redrives
+    const under = () => world.machine.queues.stats(DEAD_LETTERS)!.redrives
     expect(counts()[0]).toBeLessThanOrEqual(1)
     expect(under()).toMatchObject([{ redrive: id, origin: 'jobs', perSecond: 1, moved: counts()[0] }])
     expect(codeOf(client.control({ type: 'endRedrive', queue: DEAD_LETTERS, redrive: id }))).toBe('ok')

@@ -15,7 +15,7 @@ function scene() {
   world.raise(4)
   const client = world.open()
   client.queue('q', 'a.*')
-  return { world, client, published: () => world.machine.queueStats('q')!.published }
+  return { world, client, published: () => world.machine.queues.stats('q')!.published }
 }
 
 /** The outcome for the publisher of a duplicate. */

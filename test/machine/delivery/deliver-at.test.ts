@@ -27,7 +27,7 @@ function scene() {
       return world.apply({ ...frame, attributes: { deliverAtMs: nowMs() + afterMs, ...attributes } })
     },
     stats: () => {
-      const { ready, delayed } = world.machine.queueStats('q')!
+      const { ready, delayed } = world.machine.queues.stats('q')!
       return [ready, delayed]
     },
   }
@@ -117,7 +117,7 @@ describe('A scheduled message', () => {
     expect(stats()).toEqual([1, 0])
     world.advance(50)
     expect(stats()).toEqual([0, 0])
-    expect(world.machine.deadLetters('meshmq.dead-letters')).toMatchObject([{ reason: 'expired', messages: 1 }])
+    expect(world.machine.queues.deadLetters('meshmq.dead-letters')).toMatchObject([{ reason: 'expired', messages: 1 }])
   })
 
   it('is rejected if it is more than a year ahead, or has a delay too', () => {

@@ -27,13 +27,13 @@ describe('a message with a TTL', () => {
     publish(world, client, 1000)
     publish(world, client, 10)
     world.advance(10)
-    expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 0, unsettled: 1, deadLettered: 1 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 0, unsettled: 1, deadLettered: 1 })
     client.settle(consumer, 1, 1, 'released', 50)
     client.control({ type: 'cancel', consumer })
     world.advance(50)
-    expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 1, deadLettered: 1 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 1, deadLettered: 1 })
     world.advance(940)
-    expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 0, deadLettered: 2 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 0, deadLettered: 2 })
   })
 })
 
@@ -49,9 +49,9 @@ it('A suspect that no consumer takes expires on time, and frees its key', () => 
     victim.detach()
     world.advance(1000)
   }
-  expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 2, unsettled: 0 })
+  expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 2, unsettled: 0 })
   world.advance(8000)
-  expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 1, deadLettered: 1 })
+  expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 1, deadLettered: 1 })
   expect(messagesOf(client.consume('jobs').effects)).toHaveLength(1)
 })
 
@@ -63,10 +63,10 @@ it('Dead letters keep the TTL that applied when they arrived, whatever applies t
   client.settle(consumer, 1, 1, 'rejected')
   client.control({ type: 'overrideSettings', queues: dead, settings: { ttlMs: 1000 } })
   client.settle(consumer, 2, 1, 'rejected')
-  expect(world.machine.queueStats(dead)).toMatchObject({ ready: 2 })
+  expect(world.machine.queues.stats(dead)).toMatchObject({ ready: 2 })
   world.advance(1000)
-  expect(world.machine.queueStats(dead)).toMatchObject({ ready: 1 })
-  expect(world.machine.deadLetters(dead)).toEqual([{ queue: 'jobs', reason: 'rejected', messages: 1 }])
+  expect(world.machine.queues.stats(dead)).toMatchObject({ ready: 1 })
+  expect(world.machine.queues.deadLetters(dead)).toEqual([{ queue: 'jobs', reason: 'rejected', messages: 1 }])
 })
 
 describe('A message whose time to live is 0', () => {
@@ -78,7 +78,7 @@ describe('A message whose time to live is 0', () => {
       client.control({ type: 'configureQueue', queue, settings })
     configure('late', {})
     configure('q', { ttlMs: 0, deadLetter: 'late' })
-    const ready = (queue: string) => world.machine.queueStats(queue)!.ready
+    const ready = (queue: string) => world.machine.queues.stats(queue)!.ready
     return { world, client, configure, ready }
   }
 

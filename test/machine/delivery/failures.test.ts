@@ -12,8 +12,8 @@ function withJobs(settings: SettingChanges = {}) {
   world.machine.raise(MACHINE_VERSION)
   const client = world.open()
   expect(codeOf(client.control({ type: 'configureQueue', queue: 'jobs', settings }))).toBe('ok')
-  const stats = () => world.machine.queueStats('jobs')
-  const dead = () => world.machine.deadLetters(DEAD_LETTERS)
+  const stats = () => world.machine.queues.stats('jobs')
+  const dead = () => world.machine.queues.deadLetters(DEAD_LETTERS)
   return { world, client, stats, dead }
 }
 
@@ -184,7 +184,7 @@ describe('A client whose connection was lost', () => {
     world.advance(1000)
     expect(stats()).toMatchObject({ unsettled: 1, ready: 1 })
     world.advance(98_000)
-    expect(world.machine.session(client.session)).toMatchObject({ unsettled: 1 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ unsettled: 1 })
     client.attach([{ consumer, runs: [[1, 1]] }])
     expect(staleOf(client.settle(consumer, 1, 1))).toEqual([])
   })
@@ -198,7 +198,7 @@ describe('A client whose connection was lost', () => {
     expect(stats()).toMatchObject({ unsettled: 1, ready: 0 })
     world.advance(1)
     expect(stats()).toMatchObject({ unsettled: 0 })
-    expect(world.machine.session(client.session)).toBeUndefined()
+    expect(world.machine.sessions.get(client.session)).toBeUndefined()
   })
 
   it('loses messages whose time was only extended when its grace period is over', () => {

@@ -7,7 +7,7 @@ it('The messages that are in flight for longest come first, with their consumers
   const world = new MirroredWorld()
   const [first, second] = [world.open(), world.open({ node: 'n2' })]
   first.queue('jobs', 'a')
-  const held = (most: number) => world.machine.inFlight('jobs', most)!
+  const held = (most: number) => world.machine.queues.inFlight('jobs', most)!
   const early = first.consume('jobs', 1)
   first.publish('a')
   // Machine version 3 does not store the time of delivery.
@@ -33,5 +33,5 @@ it('The messages that are in flight for longest come first, with their consumers
   expect(held(2)[1]).not.toHaveProperty('node')
   world.advance(3_000)
   expect(held(5)).toHaveLength(1)
-  expect(world.machine.inFlight('gone', 5)).toBeUndefined()
+  expect(world.machine.queues.inFlight('gone', 5)).toBeUndefined()
 })

@@ -59,7 +59,7 @@ describe('Messages with the same key', () => {
     expect(namesOf(client.settle(consumer, 1, 1, 'failed'))).toEqual(['a2'])
     world.advance(60)
     expect(namesOf(client.settle(consumer, 2, 1, 'postponed'))).toEqual(['a3'])
-    expect(world.machine.deadLetters('meshmq.dead-letters')).toMatchObject([
+    expect(world.machine.queues.deadLetters('meshmq.dead-letters')).toMatchObject([
       { reason: 'failed', messages: 1 },
       { reason: 'expired', messages: 1 },
     ])
@@ -68,19 +68,19 @@ describe('Messages with the same key', () => {
   it('are shown beside the others by age, also when their key is busy', () => {
     const { world, client, send } = worldWith()
     send(['a1', a], ['plain'], ['a2', a], ['b1', b], ['a3', a])
-    const shown = (most: number) => world.machine.peek('q', most)?.positions.map((position) => position % 5)
+    const shown = (most: number) => world.machine.queues.peek('q', most)?.positions.map((position) => position % 5)
     expect(shown(10)).toEqual([0, 1, 2, 3, 4])
     expect(shown(2)).toEqual([0, 1])
     client.consume('q', 1)
     expect(shown(10)).toEqual([1, 2, 3, 4])
-    expect(world.machine.peek('q', 10, { reason: 'failed' })?.positions).toEqual([])
+    expect(world.machine.queues.peek('q', 10, { reason: 'failed' })?.positions).toEqual([])
   })
 
   it('expire at any position', () => {
     const { world, client, send, namesOf } = worldWith()
     send(['a1', a], ['a2', a], ['a3', { ...a, ttlMs: 50 }], ['a4', a], ['a5', { ...a, ttlMs: 20 }])
     world.advance(30)
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 4 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 4 })
     world.advance(30)
     const { consumer, effects } = client.consume('q')
     const all = [...effects, ...client.settle(consumer, 1, 1), ...client.settle(consumer, 2, 1)]
@@ -117,7 +117,7 @@ describe('Messages with the same key', () => {
     const { consumer } = client.consume('q')
     client.settle(consumer, 2, 1, 'released', 500)
     client.control({ type: 'purgeQueue', queue: 'q' })
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, delayed: 0, unsettled: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0, delayed: 0, unsettled: 1 })
     expect(send(['a3', a], ['b3', b])).toEqual(['b3'])
     expect(namesOf(client.settle(consumer, 1, 1))).toEqual(['a3'])
   })

@@ -11,7 +11,7 @@ function scene(version: number) {
   const declare = (settings: object) => codeOf(client.control({ type: 'configureQueue', queue: 'q', settings }))
   const override = (settings: object) => codeOf(client.control({ type: 'overrideSettings', queues: 'q', settings }))
   const send = (ttlMs?: number) => world.apply({ ...client.publishFrame('#q'), attributes: { ttlMs } })
-  return { world, declare, override, send, ready: () => world.machine.queueStats('q')?.ready }
+  return { world, declare, override, send, ready: () => world.machine.queues.stats('q')?.ready }
 }
 
 describe.each([

@@ -14,8 +14,8 @@ function moving(settings: SettingChanges = {}) {
   client.control({ type: 'configureQueue', queue: 'parking', settings: {} })
   const move = (fields: { to?: string; max?: number; perSecond?: number } = {}) =>
     client.control({ type: 'move', queue: 'jobs', to: 'parking', ...fields })
-  const counts = () => ['jobs', 'parking'].map((queue) => world.machine.queueStats(queue)!.ready)
-  const moves = () => world.machine.queueStats('jobs')!.redrives
+  const counts = () => ['jobs', 'parking'].map((queue) => world.machine.queues.stats(queue)!.ready)
+  const moves = () => world.machine.queues.stats('jobs')!.redrives
   return { world, client, move, counts, moves }
 }
 

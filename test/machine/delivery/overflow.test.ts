@@ -23,7 +23,7 @@ function scene() {
     /** Sends messages of these sizes to the queue, in one frame. */
     send: (queue: string, ...sizes: number[]) =>
       world.apply({ ...client.publishFrame(...sizes.map(() => `#${queue}`)), sizes }),
-    ready: (queue: string) => world.machine.queueStats(queue)!.ready,
+    ready: (queue: string) => world.machine.queues.stats(queue)!.ready,
   }
 }
 
@@ -176,7 +176,7 @@ describe('A full queue that drops the oldest', () => {
     const last = world.entries.length + 1
     expect(codeOf(send('q', 1, 1))).toBe('none')
     expect(ready('q')).toBe(2)
-    expect(world.machine.deadLetters(DEAD_LETTERS)).toEqual([{ queue: 'q', reason: 'length', messages: 2 }])
+    expect(world.machine.queues.deadLetters(DEAD_LETTERS)).toEqual([{ queue: 'q', reason: 'length', messages: 2 }])
     expect(messagesOf(client.consume('q').effects)).toEqual([
       [last, 0],
       [last, 1],

@@ -14,7 +14,7 @@ function paused(forMs?: number) {
   client.publish('a')
   const pause = client.control({ type: 'pauseQueue', queue: 'jobs', ...(forMs !== undefined && { forMs }) })
   expect(codeOf(pause)).toBe('ok')
-  const stats = () => world.machine.queueStats('jobs')!
+  const stats = () => world.machine.queues.stats('jobs')!
   const resume = () => client.control({ type: 'resumeQueue', queue: 'jobs' })
   return { world, client, consumer, stats, resume }
 }

@@ -23,12 +23,12 @@ describe('a receive', () => {
       [4, 1],
     ])
     expect(receivedOf(effects)).toEqual([[consumer, 2]])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 2, consumers: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 2, consumers: 0 })
     client.settle(consumer, 1, 1)
-    expect(world.machine.session(client.session)!.consumers).toBe(1)
+    expect(world.machine.sessions.get(client.session)!.consumers).toBe(1)
     client.settle(consumer, 2, 1)
-    expect(world.machine.session(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 0, settled: 2 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 0, settled: 2 })
   })
 
   it('reports in the same entry that the queue is empty, and leaves nothing behind', () => {
@@ -36,7 +36,7 @@ describe('a receive', () => {
     const { consumer, effects } = client.receive('q')
     expect(typesOf(effects)).toEqual(['outcome', 'received'])
     expect(receivedOf(effects)).toEqual([[consumer, 0]])
-    expect(world.machine.session(client.session)!.consumers).toBe(0)
+    expect(world.machine.sessions.get(client.session)!.consumers).toBe(0)
     expect(world.machine.nextTimerMs()).toBeUndefined()
   })
 
@@ -82,7 +82,7 @@ describe('a receive', () => {
     const other = world.open()
     const waiting = other.receive('q', 1, 60_000)
     expect(receivedOf(world.advance(1000))).toEqual([[waiting.consumer, 1]])
-    expect(world.machine.session(client.session)!.consumers).toBe(0)
+    expect(world.machine.sessions.get(client.session)!.consumers).toBe(0)
     expect(staleOf(client.settle(consumer, 1, 1))).toEqual([[consumer, 1, 1]])
   })
 
@@ -133,7 +133,7 @@ describe('a receive', () => {
     const waiting = client.receive('q', 1, 1000)
     const effects = client.control({ type: 'cancel', consumer })
     expect(effects).toMatchObject([{ type: 'outcome' }, { type: 'cancelled', consumer: waiting.consumer }])
-    expect(world.machine.queueNames()).toEqual([])
+    expect(world.machine.queues.names()).toEqual([])
   })
 
   it('is cancelled with its queue, also when a timer deletes the queue before its own delivery times out', () => {
@@ -146,7 +146,7 @@ describe('a receive', () => {
     owner.detach()
     expect(typesOf(world.advance(900))).toEqual(['cancelled'])
     expect(world.machine.totals).toMatchObject({ dropped: 2, expired: 0 })
-    expect(world.machine.session(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ consumers: 0, unsettled: 0 })
   })
 })
 
@@ -198,7 +198,7 @@ describe('a receive whose client reconnects', () => {
     const { consumer } = client.receive('q')
     const again = world.apply(client.controlFrame({ ...receive, queue: 'q' }, client.sequence - 1))
     expect(again).toMatchObject([{ type: 'outcome', outcome: { result: { consumer } } }])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 1 })
   })
 
   it('has its deliveries resent when the node of its client has installed a checkpoint', () => {

@@ -57,7 +57,7 @@ describe('a settle frame with reports', () => {
     world.applyBytes(entryOf(world.timeMs, [withoutValues(frame)]))
     expect(world.machine.totals.acked).toBe(2)
     expect(
-      world.machine
+      world.machine.queues
         .jobs('q')!
         .latest(2)
         .map(({ value }) => value),
@@ -140,8 +140,8 @@ describe('the limits of results', () => {
     const effects = client.settleItems(ack(consumer, 1), ack(consumer, 2))
     expect(effects.flatMap((effect) => (effect.type === 'resultStored' ? [effect.evicted] : []))).toEqual([1, 0])
     const { machine } = world
-    expect(['q', 'large'].map((queue) => machine.queueStats(queue)!.storedResults)).toEqual([2, count - 1])
-    expect(machine.jobs('large')!.result({ session: 9, sequence: 1 })).toBeUndefined()
+    expect(['q', 'large'].map((queue) => machine.queues.stats(queue)!.storedResults)).toEqual([2, count - 1])
+    expect(machine.queues.jobs('large')!.result({ session: 9, sequence: 1 })).toBeUndefined()
     expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 
@@ -158,12 +158,12 @@ describe('the limits of results', () => {
       client.control({ type: 'cancel', consumer })
     }
     world.advance(61_000)
-    const { count } = world.machine.resultTotals
+    const { count } = world.machine.queues.resultTotals
     expect(count).toBeGreaterThan(0)
     expect(count).toBeLessThan(5000)
     const twin = restoredFrom(bytesOf(world.machine.checkpoint()))
     expect([twin.nextTimerMs(), twin.inspect(brokenInvariants)]).toEqual([world.machine.nextTimerMs(), []])
     runTimers(world.timeMs + 10)
-    expect(world.machine.resultTotals).toEqual({ count: 0, bytes: 0 })
+    expect(world.machine.queues.resultTotals).toEqual({ count: 0, bytes: 0 })
   })
 })

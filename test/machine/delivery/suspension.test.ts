@@ -17,7 +17,7 @@ function scene(version = 5, reportsStarts = true) {
   const result = resultOf(client.control(command))
   const consumer = result.consumer as number
   const resume = () => client.settle(consumer, 1, 0, 'resumed')
-  return { world, client, consumer, result, resume, stats: () => world.machine.queueStats('q') }
+  return { world, client, consumer, result, resume, stats: () => world.machine.queues.stats('q') }
 }
 
 describe('a timeout', () => {

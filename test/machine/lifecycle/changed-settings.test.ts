@@ -106,7 +106,7 @@ describe('expiresMs', () => {
     world.advance(900)
     set('other', { maxAttempts: 3 })
     world.advance(100)
-    expect(world.machine.queueStats('temp.a')).toBeUndefined()
+    expect(world.machine.queues.stats('temp.a')).toBeUndefined()
   })
 
   it.each(['declare', 'delete', 'unset'])(
@@ -121,9 +121,9 @@ describe('expiresMs', () => {
       else if (how === 'declare') configure('q', { deadLetter: null })
       else client.control({ type: 'deleteQueue', queue: 'q' })
       world.advance(9)
-      expect(world.machine.queueStats('dead')).toBeDefined()
+      expect(world.machine.queues.stats('dead')).toBeDefined()
       world.advance(1)
-      expect(world.machine.queueStats('dead')).toBeUndefined()
+      expect(world.machine.queues.stats('dead')).toBeUndefined()
     },
   )
 })

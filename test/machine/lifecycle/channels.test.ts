@@ -22,7 +22,7 @@ function scene() {
       return resultOf(effects).consumer as number
     },
     /** How many messages consumers hold, of each queue. */
-    open: () => ['left', 'right'].map((queue) => world.machine.queueStats(queue)!.unsettled),
+    open: () => ['left', 'right'].map((queue) => world.machine.queues.stats(queue)!.unsettled),
   }
 }
 

@@ -9,7 +9,7 @@ function withConsumer(prefetch = 100, visibilityTimeoutMs = 30_000) {
   const client = world.open()
   client.queue('q', 'a')
   const { consumer } = client.consume('q', prefetch, visibilityTimeoutMs)
-  return { world, client, consumer, stats: () => world.machine.queueStats('q')! }
+  return { world, client, consumer, stats: () => world.machine.queues.stats('q')! }
 }
 
 const topics = (count: number) => new Array<string>(count).fill('a')
@@ -59,7 +59,7 @@ describe('a consumer', () => {
     const idle = world.open()
     for (let i = 0; i < 500; i++) idle.consume('q', 1)
     client.publish(...topics(501))
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, unsettled: 501 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0, unsettled: 501 })
     client.publish('a')
     expect(deliveriesOf(client.settle(consumer, 1, 1))).toMatchObject([{ consumer, firstDelivery: 2 }])
   })
@@ -104,14 +104,14 @@ describe('a consumer', () => {
     client.publish('x', 'x')
     expect(deliveriesOf(client.control({ type: 'cancel', consumer, keeps: true }))).toEqual([])
     client.publish('x')
-    expect(world.machine.queueStats('q')).toMatchObject({ consumers: 0, ready: 1, unsettled: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ consumers: 0, ready: 1, unsettled: 2 })
     const restored = restoredFrom(bytesOf(world.machine.checkpoint()))
     expect(restored.stateHash()).toBe(world.machine.stateHash())
     client.settle(consumer, 1, 1)
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 1 })
     expect(codeOf(client.control({ type: 'cancel', consumer, keeps: true }))).toBe('ok')
     client.settle(consumer, 2, 1)
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 0 })
     expect(codeOf(client.control({ type: 'cancel', consumer, keeps: true }))).toBe('NotFound')
   })
 
@@ -124,13 +124,13 @@ describe('a consumer', () => {
     const { consumer } = client.consume('q')
     client.publish('x')
     client.control({ type: 'cancel', consumer, keeps: true })
-    expect(world.machine.queueStats('q')).toBeUndefined()
+    expect(world.machine.queues.stats('q')).toBeUndefined()
   })
 
   it('can be cancelled by its own session alone', () => {
     const { world, consumer } = withConsumer()
     expect(codeOf(world.open().control({ type: 'cancel', consumer }))).toBe('NotFound')
-    expect(world.machine.queueStats('q')).toMatchObject({ consumers: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ consumers: 1 })
   })
 })
 
@@ -223,7 +223,7 @@ describe('a settle', () => {
     client.publish('a')
     client.settle(consumer, 1, 1, 'released', 2 ** 32 - 1)
     world.advance(limits.delayMsMax)
-    expect(world.machine.queueStats('q')).toMatchObject({ delayed: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ delayed: 0 })
   })
 
   it('names what was not open, as runs, and settles the rest', () => {

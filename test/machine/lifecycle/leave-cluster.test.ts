@@ -16,15 +16,15 @@ it('All sessions end gracefully, and their messages are requeued in order', () =
   second.consume('jobs', 2)
   const { machine } = world
   const index = machine.appliedIndex + 2 ** 30
-  expect(machine.inFlight('jobs', 9)).toHaveLength(2)
+  expect(machine.queues.inFlight('jobs', 9)).toHaveLength(2)
   machine.leaveCluster(index)
   expect(machine.inspect(brokenInvariants)).toEqual([])
-  expect(machine.queueNames()).toEqual(['jobs', 'meshmq.dead-letters'])
-  expect(machine.queueStats('jobs')).toMatchObject({ ready: 3, unsettled: 0, consumers: 0 })
-  const { positions, attempts } = machine.peek('jobs', 9)!
+  expect(machine.queues.names()).toEqual(['jobs', 'meshmq.dead-letters'])
+  expect(machine.queues.stats('jobs')).toMatchObject({ ready: 3, unsettled: 0, consumers: 0 })
+  const { positions, attempts } = machine.queues.peek('jobs', 9)!
   expect(positions).toEqual([...positions].sort((a, b) => a - b))
   expect(attempts).toEqual([1, 1, 0])
-  expect([...machine.bootsOf()]).toEqual([])
+  expect([...machine.sessions.boots()]).toEqual([])
   const restored = restoredFrom(bytesOf(machine.checkpoint()))
   expect(restored.appliedIndex).toBe(index)
   expect(restored.stateHash()).toBe(machine.stateHash())
@@ -46,8 +46,8 @@ it.each([3, MACHINE_VERSION])(
     const { machine } = world
     machine.leaveCluster(2 ** 30)
     expect(machine.inspect(brokenInvariants)).toEqual([])
-    expect(machine.queueStats('own')).toBeUndefined()
+    expect(machine.queues.stats('own')).toBeUndefined()
     const restored = restoredFrom(bytesOf(machine.checkpoint()))
-    expect(restored.queueStats('jobs')).toMatchObject({ durable: false, ready: 3, unsettled: 0, consumers: 0 })
+    expect(restored.queues.stats('jobs')).toMatchObject({ durable: false, ready: 3, unsettled: 0, consumers: 0 })
   },
 )

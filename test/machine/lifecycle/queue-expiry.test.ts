@@ -11,7 +11,7 @@ function scene(settings: SettingChanges = { expiresMs: 100 }) {
   const configure = (queue: string, changes: SettingChanges) =>
     client.control({ type: 'configureQueue', queue, settings: changes })
   configure('q', settings)
-  return { world, client, configure, isThere: () => world.machine.queueNames().includes('q') }
+  return { world, client, configure, isThere: () => world.machine.queues.names().includes('q') }
 }
 
 describe('A queue that expires', () => {
@@ -69,6 +69,6 @@ describe('A queue that expires', () => {
     world.advance(4999)
     expect(isThere()).toBe(true)
     world.advance(1)
-    expect(world.machine.queueNames()).toEqual(['meshmq.dead-letters'])
+    expect(world.machine.queues.names()).toEqual(['meshmq.dead-letters'])
   })
 })

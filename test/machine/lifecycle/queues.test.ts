@@ -22,7 +22,7 @@ describe('a queue', () => {
       expect(codeOf(client.control({ type: 'declareQueue', ...command } as never))).toBe('Validation')
     }
     expect(codeOf(client.control({ type: 'declareQueue', queue: 'q', durable: undefined } as never))).toBe('ok')
-    expect(world.machine.queueNames()).toEqual(['q'])
+    expect(world.machine.queues.names()).toEqual(['q'])
   })
 
   it('gets each message once, however many of its bindings match', () => {
@@ -33,7 +33,7 @@ describe('a queue', () => {
     client.control({ type: 'bind', queue: 'q', pattern: '#' })
     client.control({ type: 'bind', queue: 'q', pattern: '#' })
     client.publish('a.b')
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, bindings: ['#', 'a.#', 'a.*'] })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, bindings: ['#', 'a.#', 'a.*'] })
   })
 
   it('shares a message with every other bound queue by reference', () => {
@@ -48,7 +48,7 @@ describe('a queue', () => {
       [9, 2],
     ])
     expect(messagesOf(client.consume('b').effects)).toEqual([[9, 1]])
-    expect(world.machine.queueStats('c')).toMatchObject({ ready: 0 })
+    expect(world.machine.queues.stats('c')).toMatchObject({ ready: 0 })
     expect(world.machine.totals).toMatchObject({ published: 3, routedCopies: 4, unroutable: 0 })
   })
 
@@ -68,7 +68,7 @@ describe('a queue', () => {
     expect(codeOf(client.control({ type: 'unbind', queue: 'q', pattern: 'a' }))).toBe('ok')
     expect(codeOf(client.control({ type: 'unbind', queue: 'q', pattern: 'a' }))).toBe('ok')
     client.publish('a')
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, bindings: [] })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, bindings: [] })
     expect(world.machine.totals.unroutable).toBe(1)
   })
 
@@ -111,11 +111,11 @@ describe('a queue', () => {
     ])
     expect(world.machine.totals).toMatchObject({ dropped: 3, routedCopies: 3 })
     expect(codeOf(other.control({ type: 'cancel', consumer }))).toBe('NotFound')
-    expect(world.machine.session(other.session)).toMatchObject({ consumers: 0, unsettled: 0 })
+    expect(world.machine.sessions.get(other.session)).toMatchObject({ consumers: 0, unsettled: 0 })
     client.queue('q', 'b')
     client.publish('a')
     expect(deliveriesOf(world.advance(100_000))).toEqual([])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, consumers: 0, bindings: ['b'] })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0, consumers: 0, bindings: ['b'] })
   })
 
   it('that is exclusive accepts commands of its session alone, and is deleted with it', () => {
@@ -135,9 +135,9 @@ describe('a queue', () => {
       expect(codeOf(other.control(command))).toBe('Precondition')
     }
     other.publish('a')
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, exclusive: true, bindings: ['a'], consumers: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1, exclusive: true, bindings: ['a'], consumers: 0 })
     owner.control({ type: 'closeSession' })
-    expect(world.machine.queueStats('q')).toBeUndefined()
+    expect(world.machine.queues.stats('q')).toBeUndefined()
     expect(world.machine.totals.dropped).toBe(1)
   })
 
@@ -147,9 +147,9 @@ describe('a queue', () => {
     owner.queue('q', 'a', { exclusive: true })
     owner.detach()
     world.advance(99)
-    expect(world.machine.queueNames()).toEqual(['q'])
+    expect(world.machine.queues.names()).toEqual(['q'])
     world.advance(1)
-    expect(world.machine.queueNames()).toEqual([])
+    expect(world.machine.queues.names()).toEqual([])
   })
 
   it('that is not durable goes with its last consumer', () => {
@@ -160,9 +160,9 @@ describe('a queue', () => {
     const first = client.consume('q').consumer
     const second = client.consume('q').consumer
     client.control({ type: 'cancel', consumer: first })
-    expect(world.machine.queueNames()).toEqual(['q'])
+    expect(world.machine.queues.names()).toEqual(['q'])
     client.control({ type: 'cancel', consumer: second })
-    expect(world.machine.queueNames()).toEqual([])
+    expect(world.machine.queues.names()).toEqual([])
     expect(world.machine.totals).toMatchObject({ routedCopies: 1, dropped: 1 })
   })
 })
@@ -232,21 +232,25 @@ describe('listeners', () => {
     const first = resultOf(b.control({ type: 'listen', pattern: 'x.*' })).listener
     const second = resultOf(a.control({ type: 'listen', pattern: '#' })).listener
     const third = resultOf(b.control({ type: 'listen', pattern: 'x.y' })).listener
-    expect(world.machine.listeners('x.y')).toMatchObject([
+    expect(world.machine.sessions.listeners('x.y')).toMatchObject([
       { listener: first, session: b.session, to: { node: 'n2', epoch: b.epoch } },
       { listener: second, session: a.session, to: { node: 'n1' } },
       { listener: third, session: b.session },
     ])
-    expect(world.machine.listeners('z')).toMatchObject([{ listener: second }])
-    expect(world.machine.listeners('z')).toBe(world.machine.listeners('z'))
+    expect(world.machine.sessions.listeners('z')).toMatchObject([{ listener: second }])
+    expect(world.machine.sessions.listeners('z')).toBe(world.machine.sessions.listeners('z'))
     b.detach()
-    expect(world.machine.listeners('x.y')).toMatchObject([{ listener: second }])
+    expect(world.machine.sessions.listeners('x.y')).toMatchObject([{ listener: second }])
     b.attach([], { node: 'n3' })
-    expect(world.machine.listeners('x.y')).toMatchObject([{ to: { node: 'n3' } }, {}, { to: { epoch: b.epoch } }])
+    expect(world.machine.sessions.listeners('x.y')).toMatchObject([
+      { to: { node: 'n3' } },
+      {},
+      { to: { epoch: b.epoch } },
+    ])
     world.node({ type: 'nodeStarted', node: 'n3', bootId: 2 })
-    expect(world.machine.listeners('x.y')).toMatchObject([{ listener: second }])
+    expect(world.machine.sessions.listeners('x.y')).toMatchObject([{ listener: second }])
     a.control({ type: 'unlisten', listener: second as number })
-    expect(world.machine.listeners('x.y')).toEqual([])
+    expect(world.machine.sessions.listeners('x.y')).toEqual([])
   })
 
   it('belong to their session', () => {
@@ -274,8 +278,8 @@ describe('a message for one queue alone', () => {
     const { world, client } = queues()
     world.machine.raise(MACHINE_VERSION)
     expect(typesOf(client.publish('#jobs', '#jobs'))).toEqual(['confirm'])
-    expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 2, published: 2 })
-    expect(world.machine.queueStats('all')).toMatchObject({ ready: 0 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 2, published: 2 })
+    expect(world.machine.queues.stats('all')).toMatchObject({ ready: 0 })
     expect(world.machine.totals).toMatchObject({ published: 2, routedCopies: 2, unroutable: 0 })
   })
 
@@ -284,7 +288,7 @@ describe('a message for one queue alone', () => {
     world.machine.raise(MACHINE_VERSION)
     world.open().queue('private', 'x', { exclusive: true })
     expect(typesOf(client.publish('#private'))).toEqual(['confirm'])
-    expect(world.machine.queueStats('private')).toMatchObject({ ready: 1 })
+    expect(world.machine.queues.stats('private')).toMatchObject({ ready: 1 })
   })
 
   it('is rejected if there is no such queue, and its neighbours are not', () => {
@@ -298,7 +302,7 @@ describe('a message for one queue alone', () => {
       { outcome: { code: 'Validation' } },
       { outcome: { code: 'Validation' } },
     ])
-    expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 2 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ ready: 2 })
   })
 
   it('is rejected by the rules of version 3, which know only topics', () => {
@@ -328,14 +332,14 @@ describe('an exclusive queue whose owner was killed', () => {
     const { world, owner, successor, declare } = killed()
     expect(declare()).toBe('Precondition')
     world.advance(1_000)
-    expect(world.machine.queueStats('q')).toMatchObject({ consumers: 0 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ consumers: 0 })
     expect(declare()).toBe('ok')
     expect(messagesOf(successor.consume('q').effects)).toHaveLength(3)
     expect(deliveriesOf(successor.publish('x'))).toHaveLength(1)
     // The former owner reconnects after all: its consumer has ended, and the queue is not deleted with its session.
     expect(owner.attach()).toMatchObject([{ type: 'attached', consumers: [] }])
     owner.control({ type: 'closeSession' })
-    expect(world.machine.queueNames()).toEqual(['meshmq.dead-letters', 'q'])
+    expect(world.machine.queues.names()).toEqual(['meshmq.dead-letters', 'q'])
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
@@ -392,7 +396,7 @@ describe('a queue that is purged', () => {
     client.publish('x', 'x', 'x', 'x', 'x')
     client.settle(consumer, 1, 1, 'released', 500)
     expect(resultOf(client.control({ type: 'purgeQueue', queue: 'q' }))).toEqual({ ready: 2, delayed: 1 })
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, delayed: 0, unsettled: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 0, delayed: 0, unsettled: 2 })
     client.settle(consumer, 2, 1, 'released', 500)
     expect(messagesOf(world.advance(500))).toHaveLength(1)
     expect(world.machine.inspect(brokenInvariants)).toEqual([])

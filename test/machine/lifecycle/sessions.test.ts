@@ -36,8 +36,8 @@ describe('sessions', () => {
         consumers: [],
       })),
     )
-    expect([...world.machine.sessionsOf('n1', 7)]).toHaveLength(2)
-    expect([...world.machine.sessionsOf('n1', 6)]).toHaveLength(0)
+    expect([...world.machine.sessions.attachedTo('n1', 7)]).toHaveLength(2)
+    expect([...world.machine.sessions.attachedTo('n1', 6)]).toHaveLength(0)
   })
 
   it('are rejected when there are too many', () => {
@@ -65,13 +65,13 @@ describe('sessions', () => {
     const open = (nonce: number, bootId = 7) => world.node({ ...command, nonce, node: 'n1', bootId })
     const first = open(5)
     expect(open(5)).toEqual(first)
-    expect([...world.machine.sessionsOf('n1')]).toHaveLength(1)
+    expect([...world.machine.sessions.attachedTo('n1')]).toHaveLength(1)
     const [attached] = first
     if (attached?.type !== 'attached') throw new Error('the session was not opened')
     const { session, epoch } = attached.to
     world.node({ type: 'detach', session, epoch })
     expect(open(5)).toMatchObject([{ type: 'attachRefused', code: 'Precondition', nonce: 5 }])
-    expect(world.machine.session(session)!.attachment).toBeUndefined()
+    expect(world.machine.sessions.get(session)!.attachment).toBeUndefined()
     world.advance(500)
     expect(open(5)).toMatchObject([{ type: 'attachRefused', code: 'SessionLost', nonce: 5 }])
     // Nonces are a boot's own.
@@ -87,7 +87,7 @@ describe('sessions', () => {
     open(0)
     open(...Array.from({ length: OPENINGS_REMEMBERED_MAX - 1 }, (_, i) => i + 1))
     open(0, 1)
-    const count = () => [...world.machine.sessionsOf('n1')].length
+    const count = () => [...world.machine.sessions.attachedTo('n1')].length
     expect(count()).toBe(OPENINGS_REMEMBERED_MAX)
     open(OPENINGS_REMEMBERED_MAX, 1)
     expect(count()).toBe(OPENINGS_REMEMBERED_MAX + 1)
@@ -111,8 +111,8 @@ describe('sessions', () => {
       { type: 'attached', to: { node: 'n2', epoch: client.epoch }, connection: 2 },
     ])
     expect(client.epoch).toBeGreaterThan(first)
-    expect([...world.machine.sessionsOf('n1')]).toEqual([])
-    expect([...world.machine.sessionsOf('n2')]).toMatchObject([{ session: client.session }])
+    expect([...world.machine.sessions.attachedTo('n1')]).toEqual([])
+    expect([...world.machine.sessions.attachedTo('n2')]).toMatchObject([{ session: client.session }])
   })
 
   it('get their first epoch again for the same connection, and are rejected a lower one', () => {
@@ -123,7 +123,7 @@ describe('sessions', () => {
     expect(client.attach([], { connection: 2 })).toMatchObject([{ type: 'attached', to: { epoch } }])
     expect(client.attach([], { connection: 1 })).toMatchObject([{ type: 'attachRefused', code: 'Precondition' }])
     expect(client.attach([], { connection: 2, node: 'n2' })).toMatchObject([{ type: 'attachRefused' }])
-    expect(world.machine.session(client.session)).toMatchObject({ attachment: { node: 'n1', epoch } })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ attachment: { node: 'n1', epoch } })
   })
 
   it('are not attached by a copy of a command whose connection is over', () => {
@@ -132,7 +132,7 @@ describe('sessions', () => {
     client.attach()
     client.detach()
     expect(client.attach([], { connection: 2 })).toMatchObject([{ type: 'attachRefused', code: 'Precondition' }])
-    expect(world.machine.session(client.session)!.attachment).toBeUndefined()
+    expect(world.machine.sessions.get(client.session)!.attachment).toBeUndefined()
   })
 
   it('ignore a detach of an epoch that is not current', () => {
@@ -141,23 +141,23 @@ describe('sessions', () => {
     const { epoch } = client
     client.attach()
     expect(world.node({ type: 'detach', session: client.session, epoch })).toEqual([])
-    expect(world.machine.session(client.session)!.attachment).toBeDefined()
+    expect(world.machine.sessions.get(client.session)!.attachment).toBeDefined()
   })
 
   it('expire when their lease is over, which runs only while they are detached', () => {
     const world = new World()
     const client = world.open({ leaseMs: 500 })
     world.advance(10_000)
-    expect(world.machine.session(client.session)).toBeDefined()
+    expect(world.machine.sessions.get(client.session)).toBeDefined()
     client.detach()
     world.advance(499)
-    expect(world.machine.session(client.session)).toBeDefined()
+    expect(world.machine.sessions.get(client.session)).toBeDefined()
     client.attach()
     world.advance(10_000)
     client.detach()
     expect(world.machine.nextTimerMs()).toBe(world.timeMs + 500)
     world.advance(500)
-    expect(world.machine.session(client.session)).toBeUndefined()
+    expect(world.machine.sessions.get(client.session)).toBeUndefined()
     expect(world.machine.nextTimerMs()).toBeUndefined()
   })
 
@@ -169,9 +169,9 @@ describe('sessions', () => {
     expect(typesOf(effects)).toEqual(['outcome', 'detached', 'deliver'])
     expect(effects[1]).toMatchObject({ reason: 'closed' })
     expect(deliveriesOf(effects)).toMatchObject([{ consumer: waiting, attempts: [2, 2, 2] }])
-    expect(world.machine.queueNames()).toEqual(['q'])
-    expect(world.machine.queueStats('q')).toMatchObject({ consumers: 1 })
-    expect(world.machine.listeners('a')).toEqual([])
+    expect(world.machine.queues.names()).toEqual(['q'])
+    expect(world.machine.queues.stats('q')).toMatchObject({ consumers: 1 })
+    expect(world.machine.sessions.listeners('a')).toEqual([])
   })
 
   it('reject settings that make no sense', () => {
@@ -191,7 +191,7 @@ describe('sessions', () => {
     for (const each of [{ node: '' }, { node: 5 }, { bootId: Number.NaN }, { nonce: 'x' }]) {
       expect(world.node({ type: 'openSession', ...good, ...each } as never)).toEqual([])
     }
-    expect([...world.machine.sessionsOf('n1')]).toEqual([])
+    expect([...world.machine.sessions.attachedTo('n1')]).toEqual([])
   })
 })
 
@@ -232,7 +232,7 @@ describe('unacked deliveries of a session', () => {
     const { world, client, consumer } = withOpenDeliveries(2)
     client.attach([{ consumer, runs: [[1, 2]] }])
     client.attach([], { connection: client.connection })
-    expect(world.machine.queueStats('q')).toMatchObject({ unsettled: 2 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ unsettled: 2 })
   })
 
   it('are held by runs in any order that overlap or reach beyond what is open', () => {
@@ -259,7 +259,7 @@ describe('unacked deliveries of a session', () => {
     const one = { consumer, runs: [[3, 1] as const] }
     client.attach(new Array(30_000).fill(one))
     client.attach([{ consumer, runs: new Array(200_000).fill([3, 1]) }])
-    expect(world.machine.queueStats('q')).toMatchObject({ unsettled: 3 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ unsettled: 3 })
     expect(staleOf(client.settle(consumer, 3, 1))).toEqual([])
   })
 
@@ -329,10 +329,10 @@ describe('boots', () => {
     expect(world.node(started(2))).toMatchObject([
       { type: 'detached', reason: 'nodeLost', to: { session: client.session, bootId: 1 } },
     ])
-    expect([...world.machine.sessionsOf('n1')]).toEqual([])
-    expect(world.machine.session(other.session)!.attachment).toBeDefined()
-    expect([...world.machine.bootsOf()]).toContainEqual({ node: 'n1', bootId: 2, lost: false })
-    expect([...world.machine.bootsOf()]).toContainEqual({ node: 'n2', bootId: 1, lost: false })
+    expect([...world.machine.sessions.attachedTo('n1')]).toEqual([])
+    expect(world.machine.sessions.get(other.session)!.attachment).toBeDefined()
+    expect([...world.machine.sessions.boots()]).toContainEqual({ node: 'n1', bootId: 2, lost: false })
+    expect([...world.machine.sessions.boots()]).toContainEqual({ node: 'n2', bootId: 1, lost: false })
   })
 
   it('are rejected below the latest, and so are attachments to them', () => {
@@ -341,28 +341,28 @@ describe('boots', () => {
     expect(world.node(started(4))).toEqual([{ type: 'bootRefused', node: 'n1', bootId: 4 }])
     expect(client.attach([], { bootId: 4 })).toMatchObject([{ type: 'attachRefused', code: 'Precondition', bootId: 4 }])
     expect(() => world.open({ bootId: 4 })).toThrow()
-    expect(world.machine.session(client.session)).toMatchObject({ attachment: { bootId: 5 } })
+    expect(world.machine.sessions.get(client.session)).toMatchObject({ attachment: { bootId: 5 } })
   })
 
   it('begin with an attachment that comes before nodeStarted', () => {
     const world = new World()
     const former = world.open({ bootId: 1 })
     const client = world.open({ bootId: 2 })
-    expect(world.machine.session(former.session)!.attachment).toBeUndefined()
+    expect(world.machine.sessions.get(former.session)!.attachment).toBeUndefined()
     expect(world.node(started(2))).toEqual([])
-    expect(world.machine.session(client.session)!.attachment).toBeDefined()
+    expect(world.machine.sessions.get(client.session)!.attachment).toBeDefined()
   })
 
   it('that are lost have their sessions detached, with lease and grace from then on', () => {
     const { world, client, waiting } = withOpenDeliveries(2)
     const lost = { type: 'nodeLost', node: 'n1', bootId: 1 } as const
     expect(world.node(lost)).toMatchObject([{ type: 'detached', reason: 'nodeLost' }])
-    expect([...world.machine.bootsOf()]).toContainEqual({ node: 'n1', bootId: 1, lost: true })
+    expect([...world.machine.sessions.boots()]).toContainEqual({ node: 'n1', bootId: 1, lost: true })
     expect(typesOf(client.publish('a'))).toEqual(['staleFrame'])
     expect(deliveriesOf(world.advance(1000))).toMatchObject([{ consumer: waiting }])
     expect(world.node(lost)).toEqual([])
     world.advance(59_000)
-    expect(world.machine.session(client.session)).toBeUndefined()
+    expect(world.machine.sessions.get(client.session)).toBeUndefined()
   })
 
   it('that were lost but live on may be attached to again', () => {
@@ -370,7 +370,7 @@ describe('boots', () => {
     const client = world.open()
     world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
     expect(typesOf(client.attach())).toEqual(['attached'])
-    expect([...world.machine.bootsOf()]).toEqual([{ node: 'n1', bootId: 1, lost: false }])
+    expect([...world.machine.sessions.boots()]).toEqual([{ node: 'n1', bootId: 1, lost: false }])
     expect(typesOf(client.publish('a'))).toEqual(['confirm'])
     world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
     expect(typesOf(client.publish('a'))).toEqual(['staleFrame'])
@@ -387,6 +387,6 @@ describe('boots', () => {
       'staleFrame',
     ])
     expect(codeOf(client.attach())).toBe('none')
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 1 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 1 })
   })
 })

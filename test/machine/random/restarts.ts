@@ -93,22 +93,22 @@ export function applyWithRestarts(applied: Applied, random: Chooser, hasTransact
   }
   encodeLate()
   expectEqual([steady.stateHash(), restarted.stateHash()], Array(2).fill(applied.machine.stateHash()))
-  if (restarted.streamCount > 0) expectStreamsInBackup(restarted, hasTransactions)
+  if (restarted.streams.count > 0) expectStreamsInBackup(restarted, hasTransactions)
   return restarts
 }
 
 /** Makes the machine leave its cluster. Its streams keep their messages, and reject the readers of that cluster. */
 function expectStreamsInBackup(machine: Machine, hasTransactions: boolean): void {
   const contentsOf = (each: Machine) =>
-    each.streams().map(({ identity: _, ...info }) => [info, readAll(each, info.stream)])
-  const [before, contents] = [machine.streams(), contentsOf(machine)]
+    each.streams.allInfo().map(({ identity: _, ...info }) => [info, readAll(each, info.stream)])
+  const [before, contents] = [machine.streams.allInfo(), contentsOf(machine)]
   const committed = consumerGroupsOf(machine).map(({ offsets }) => ['empty', offsets])
   machine.leaveCluster(2 ** 31)
   const { machine: restored } = restart(bytesOf(machine.checkpoint()))
   // Open transactions are aborted, which adds markers and lets readers go on.
   expectEqual(contentsOf(restored), hasTransactions ? contentsOf(machine) : contents)
   expectEqual(
-    restored.streams().flatMap(({ partitions }) => partitions.flatMap(({ stable }) => stable ?? [])),
+    restored.streams.allInfo().flatMap(({ partitions }) => partitions.flatMap(({ stable }) => stable ?? [])),
     [],
   )
   expectEqual(
@@ -116,7 +116,7 @@ function expectStreamsInBackup(machine: Machine, hasTransactions: boolean): void
     committed,
   )
   for (const { stream, identity } of before) {
-    expectEqual(restored.planRead(stream, { identity, offsets: [], waitMs: 0 }, 1, 1), undefined)
+    expectEqual(restored.streams.planRead(stream, { identity, offsets: [], waitMs: 0 }, 1, 1), undefined)
   }
 }
 
@@ -126,13 +126,13 @@ function outsideOf(machine: Machine): unknown[] {
     machine.nextTimerMs(),
     machine.nextScheduleMs(),
     machine.totals,
-    machine.schedules(),
-    machine.streams().map((info) => [info, readAll(machine, info.stream)]),
-    [...machine.bootsOf()],
-    ['x.y', 'w'].map((topic) => machine.listeners(topic)),
-    machine.queueNames().map((name) => machine.queueStats(name)),
-    machine.queueNames().map((name) => machine.jobs(name)?.latest(Infinity)),
-    machine.resultTotals,
+    machine.schedules.all(),
+    machine.streams.allInfo().map((info) => [info, readAll(machine, info.stream)]),
+    [...machine.sessions.boots()],
+    ['x.y', 'w'].map((topic) => machine.sessions.listeners(topic)),
+    machine.queues.names().map((name) => machine.queues.stats(name)),
+    machine.queues.names().map((name) => machine.queues.jobs(name)?.latest(Infinity)),
+    machine.queues.resultTotals,
     consumerGroupsOf(machine),
   ]
 }

@@ -52,9 +52,9 @@ it.for([
   client.control({ type: 'declareGroup', stream: name, queue: 's.g' })
   run({ type: 'append', name, count: 2 * count!, creates: true, id: '1-0' })
   run({ type: 'erase', name, ids: Array.from({ length: count! }, (_, i) => `1-${2 * i}`) })
-  expect(world.machine.queueStats('s.g')!.group!.missed).toBe(0)
+  expect(world.machine.queues.stats('s.g')!.group!.missed).toBe(0)
   run({ type: 'trim', name, length: 0 })
-  expect(world.machine.queueStats('s.g')!.group!.missed).toBe(missed)
+  expect(world.machine.queues.stats('s.g')!.group!.missed).toBe(missed)
 })
 
 it('A trim among forgotten markers keeps at least its length, and the surplus does not grow', () => {
@@ -67,7 +67,7 @@ it('A trim among forgotten markers keeps at least its length, and the surplus do
       producer.end(true)
     }
     run({ type: 'trim', name, length: 4400 })
-    const { first, next } = world.machine.stream(name)!.partitions[0]!
+    const { first, next } = world.machine.streams.info(name)!.partitions[0]!
     // Each record of a transaction is followed by its marker.
     const kept = Math.max(0, 20_000 - first) + Math.floor((next - Math.max(20_000, first)) / 2)
     expect(kept).toBeGreaterThanOrEqual(4400)

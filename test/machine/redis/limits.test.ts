@@ -39,7 +39,7 @@ it('A pipeline that creates several queues and streams leaves the later frames t
     consume,
     client.controlFrame({ type: 'declareStream', stream: 'u', retention: {} }),
   )
-  const ids = world.machine.streamOutlines().map(({ id }) => id)
+  const ids = world.machine.streams.allMetadata().map(({ id }) => id)
   expect(new Set([...ids, resultOf(effects).consumer]).size).toBe(5)
   expect(ids).toEqual(ids.toSorted((a, b) => a - b))
 })
@@ -48,7 +48,7 @@ it('A transaction waits for an entry that has enough spare ids', () => {
   const { world, client } = scene(new World())
   const advances = Array(limits.entryFramesMax - 2).fill({ kind: 'node', command: { type: 'advance' } })
   const { results, stop } = pipelineResultOf(world.apply(frameOf(client, [push('a')], [push('b')]), ...advances))!
-  expect([results.length, stop, world.machine.kindOf('b')]).toEqual([1, undefined, undefined])
+  expect([results.length, stop, world.machine.queues.kindOf('b')]).toEqual([1, undefined, undefined])
 })
 
 it('A quota stops the whole transaction, and the later ones', () => {
@@ -60,7 +60,7 @@ it('A quota stops the whole transaction, and the later ones', () => {
     world.apply(frameOf(ann, [push('a')], [push('a'), push('b'), append('s')], [push('a')])),
   )!
   expect([results.length, stop]).toEqual([1, expect.objectContaining({ code: 'LimitExceeded' })])
-  expect([world.machine.redis.describe('a').length, world.machine.kindOf('b')]).toEqual([1, undefined])
+  expect([world.machine.redis.describe('a').length, world.machine.queues.kindOf('b')]).toEqual([1, undefined])
 })
 
 it.for<[string, Operation[]]>([
@@ -144,7 +144,7 @@ it('A pop counts as use of all its queues, also if it takes nothing from them', 
   world.advance(4000)
   world.apply(frameOf(client, [push('a'), { type: 'pop', name: 'a', others: ['b'], end: 'right', max: 1 }]))
   world.advance(4000)
-  expect(['a', 'b', 'unused'].filter((name) => world.machine.queueStats(name))).toEqual(['a', 'b'])
+  expect(['a', 'b', 'unused'].filter((name) => world.machine.queues.stats(name))).toEqual(['a', 'b'])
 })
 
 it('A transaction with too much work is refused, and an entry takes only so many of those below that', () => {

@@ -37,7 +37,7 @@ export function withRandomPipelines(log: readonly LogEntry[]): Applied {
     const frames = Array.from({ length: frameCount(view) }, (_, i) =>
       entry.subarray(frameStart(view, i), frameEnd(view, i)),
     )
-    const known = machine.session(session)
+    const known = machine.sessions.get(session)
     const transactions = [client.withIds(client.transaction()), client.transaction()]
     if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
     const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }

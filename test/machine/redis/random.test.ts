@@ -156,7 +156,7 @@ it('No damaged byte of a pipeline makes the machine throw, or breaks an invarian
     const client = new RandomRedisClient(random, machine, NAMES)
     for (let step = 0; step < 200; step++) {
       const transaction = client.withIds(client.transaction())
-      sender.sequence = machine.session(sender.session)!.lastSequence + 1
+      sender.sequence = machine.sessions.get(sender.session)!.lastSequence + 1
       const frame = pipelineFrame(sender, [transaction], 600)
       const { pipeline } = frame
       if (random.chance(0.5))

@@ -29,7 +29,7 @@ function redisScene(version = MACHINE_VERSION) {
     world,
     runAs,
     run: (...operations: Operation[]) => runAs(base.client, ...operations),
-    exists: () => (world.machine.queueStats(name) ?? world.machine.stream(name)) !== undefined,
+    exists: () => (world.machine.queues.stats(name) ?? world.machine.streams.info(name)) !== undefined,
     openUser() {
       base.client.control({ type: 'setUser', user: 'ann', rights: { queues: ['#'], publish: ['#'] } })
       return world.open({ user: 'ann' })
@@ -261,7 +261,7 @@ it.for(['redrive', 'redriveMessages'] as const)('The command %s creates the list
   const [{ messages }] = run({ type: 'peek', name: DEAD_LETTERS, start: 0, stop: -1 }) as [{ messages: [] }]
   resultOf(client.control({ type, queue: DEAD_LETTERS, messages }))
   const { session } = world.open()
-  expect([ready(name, DEAD_LETTERS), world.machine.session(session) !== undefined]).toEqual([[1, 0], true])
+  expect([ready(name, DEAD_LETTERS), world.machine.sessions.get(session) !== undefined]).toEqual([[1, 0], true])
   run(pop)
   world.advance(1000)
   expect(exists()).toBe(false)

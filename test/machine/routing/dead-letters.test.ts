@@ -37,7 +37,7 @@ function scene() {
       client.settle(consumers.get(queue)!, 1, 1, 'rejected')
       client.control({ type: 'cancel', consumer: consumers.get(queue)! })
     },
-    ready: (...queues: string[]) => queues.map((queue) => world.machine.queueStats(queue)!.ready),
+    ready: (...queues: string[]) => queues.map((queue) => world.machine.queues.stats(queue)!.ready),
   }
 }
 
@@ -59,7 +59,7 @@ describe('An exchange for dead letters', () => {
     client.control({ type: 'deleteExchange', exchange: 'failed' })
     reject('jobs')
     expect(ready('left', 'right', DEAD_LETTERS, 'jobs')).toEqual([1, 1, 0, 0])
-    expect(world.machine.queueStats('jobs')!.deadLettered).toBe(1)
+    expect(world.machine.queues.stats('jobs')!.deadLettered).toBe(1)
   })
 
   describe('of the type headers', () => {
@@ -211,6 +211,6 @@ describe('A queue that drops its dead letters', () => {
     expect(messagesOf(client.publish('#jobs'))).toHaveLength(1)
     client.settle(consumer, 1, 1, 'failed')
     expect(ready('jobs', DEAD_LETTERS)).toEqual([0, 0])
-    expect(world.machine.queueStats('jobs')).toMatchObject({ deadLettered: 0, unsettled: 0 })
+    expect(world.machine.queues.stats('jobs')).toMatchObject({ deadLettered: 0, unsettled: 0 })
   })
 })

@@ -19,15 +19,15 @@ describe('the setting protocol', () => {
       codeOf(client.control({ type: 'configureExchange', exchange, protocol, ifProtocol }))
     expect([change(one, null), change(one, null, 'amq.direct')]).toEqual(['NotFound', 'Forbidden'])
     for (const protocol of [one, two]) client.control({ ...declaration, protocol })
-    expect(world.machine.exchangeProtocol('x')).toEqual(one)
+    expect(world.machine.routing.exchangeProtocol('x')).toEqual(one)
     expect([change(two, null), change(two, two), change({ ...two, name: 'SNS' }, one), change(two, one)]).toEqual([
       'Conflict',
       'Conflict',
       'Validation',
       'ok',
     ])
-    expect(world.machine.exchangeProtocol('x')).toEqual(two)
-    expect([change(null, two), world.machine.exchangeProtocol('x')]).toEqual(['ok', undefined])
+    expect(world.machine.routing.exchangeProtocol('x')).toEqual(two)
+    expect([change(null, two), world.machine.routing.exchangeProtocol('x')]).toEqual(['ok', undefined])
   })
 
   it('shares its limit with queues, and frees its share when the exchange goes with its last binding', () => {
@@ -65,7 +65,7 @@ it('A binding with ifArguments replaces the others of its key, also the last one
         ...(ifArguments !== undefined && { ifArguments }),
       }),
     )
-  const bound = () => world.machine.bindingsFrom('x')?.map((binding) => binding.arguments)
+  const bound = () => world.machine.routing.bindingsFrom('x')?.map((binding) => binding.arguments)
   expect([bind('{"a":1}', '{}'), bind('{"a":1}', null), bind('{"a":2}', null)]).toEqual(['Conflict', 'ok', 'Conflict'])
   expect([bind('{"a":2}', '{"a":1}'), bound()]).toEqual(['ok', ['{"a":2}']])
   expect([bind('{"a":3}'), bound()]).toEqual(['ok', ['{"a":2}', '{"a":3}']])

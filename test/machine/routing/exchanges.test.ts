@@ -54,7 +54,7 @@ class Exchanges {
 
   #lengths(): Record<string, number> {
     const { machine } = this.world
-    return Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [name, machine.queueStats(name)?.ready ?? 0]))
+    return Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [name, machine.queues.stats(name)?.ready ?? 0]))
   }
 }
 
@@ -148,7 +148,7 @@ describe('amq.topic', () => {
     const it = new Exchanges()
     it.client.control({ type: 'bind', queue: 'a', pattern: 'orders.*' })
     it.bind('amq.topic', 'b', 'orders.#')
-    expect(it.world.machine.queueStats('b')!.bindings).toEqual(['orders.#'])
+    expect(it.world.machine.queues.stats('b')!.bindings).toEqual(['orders.#'])
     expect([it.publish('amq.topic', 'orders.new'), it.publishTo('orders.new')]).toEqual(['ab', 'ab'])
     it.declare('x', 'fanout')
     it.bind('amq.topic', '*x', 'orders.new')
@@ -247,8 +247,8 @@ describe('a checkpoint', () => {
     )
     const index = machine.appliedIndex + 1
     expect(restored.apply(index, 1, entry)).toEqual(machine.apply(index, 1, entry))
-    expect(restored.queueStats('a')).toMatchObject({ ready: 1 })
-    expect(restored.queueStats('b')).toMatchObject({ ready: 1 })
+    expect(restored.queues.stats('a')).toMatchObject({ ready: 1 })
+    expect(restored.queues.stats('b')).toMatchObject({ ready: 1 })
     expect(restored.stateHash()).toBe(machine.stateHash())
     expect(restored.inspect(brokenInvariants)).toEqual([])
   })

@@ -23,7 +23,7 @@ it('A message that requires a queue is rejected if no queue is bound to its topi
     { type: 'confirm', upTo: 7 },
   ])
   expect(world.machine.totals).toMatchObject({ published: 3, unroutable: 1 })
-  expect(world.machine.queueStats('q')).toMatchObject({ ready: 2 })
+  expect(world.machine.queues.stats('q')).toMatchObject({ ready: 2 })
 })
 
 it('Machine version 3 rejects a frame with attributes as one that does not decode', () => {

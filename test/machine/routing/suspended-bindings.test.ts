@@ -22,7 +22,8 @@ function afterDeletion(version = 6) {
   world.raise(version)
   client.control({ type: 'deleteQueue', queue: 's.q' })
   const publish = () => client.publish(exchangeDestination({ exchange: 'topic', keys: [key] }))
-  const states = () => world.machine.bindingsFrom('topic')?.map(({ to }) => ('isAbsent' in to ? 'suspended' : 'active'))
+  const states = () =>
+    world.machine.routing.bindingsFrom('topic')?.map(({ to }) => ('isAbsent' in to ? 'suspended' : 'active'))
   return { ...it, publish, states }
 }
 
@@ -71,5 +72,5 @@ it('A suspended subscription is deleted with its exchange', () => {
   const { world, client, configure } = afterDeletion()
   client.control({ type: 'deleteExchange', exchange: 'topic' })
   configure('s.q')
-  expect([world.machine.queueStats('s.q')!.boundTo, world.machine.inspect(brokenInvariants)]).toEqual([undefined, []])
+  expect([world.machine.queues.stats('s.q')!.boundTo, world.machine.inspect(brokenInvariants)]).toEqual([undefined, []])
 })

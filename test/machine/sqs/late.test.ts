@@ -95,9 +95,9 @@ describe('the receipt of a message that has become a dead letter', () => {
     const receipts = take()
     world.advance(TIMEOUT_MS)
     expect(settle('ackLate', [receipts[1]!, receipts[1]!])).toEqual({ 1: gone })
-    const { letters } = world.machine.planCopies(world.machine.streamOutline('s')!.id, 10)!
+    const { letters } = world.machine.streams.planCopies(world.machine.streams.metadata('s')!.id, 10)!
     expect(letters.map(({ position }) => position)).toEqual([0, 2])
-    expect([settle('ackLate', receipts), world.machine.streamDeadLetters.streamIds]).toEqual([{ 1: gone }, []])
+    expect([settle('ackLate', receipts), world.machine.streams.deadLetters.streamIds]).toEqual([{ 1: gone }, []])
   })
 
   it('leaves other messages, and the copy of another queue', () => {

@@ -23,7 +23,7 @@ describe('a detached delivery', () => {
     else if (how === 'expires') taker.detach()
     else world.node({ type: 'nodeLost', node: 'n2', bootId: 1 })
     world.advance(TIMEOUT_MS - 1)
-    expect([world.machine.session(taker.session), counts()]).toEqual([undefined, { ready: 0, unsettled: 1 }])
+    expect([world.machine.sessions.get(taker.session), counts()]).toEqual([undefined, { ready: 0, unsettled: 1 }])
     expect([settle('ack', receipts), counts()]).toEqual([{}, { ready: 0, unsettled: 0 }])
   })
 
@@ -36,9 +36,9 @@ describe('a detached delivery', () => {
     const next = new World(restoredFrom(bytesOf(copy.checkpoint())))
     expect(next.machine.inspect(brokenInvariants)).toEqual([])
     next.open().control(settleCommand('ack', [first!]))
-    expect(next.machine.queueStats('q')).toMatchObject({ ready: 0, unsettled: 1 })
+    expect(next.machine.queues.stats('q')).toMatchObject({ ready: 0, unsettled: 1 })
     next.advance(TIMEOUT_MS)
-    expect(next.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 0 })
+    expect(next.machine.queues.stats('q')).toMatchObject({ ready: 1, unsettled: 0 })
   })
 
   it('stays when another session takes its exclusive queue over', () => {
@@ -93,9 +93,11 @@ describe('a detached delivery', () => {
     const held = { consumer, attempt: 1, untilMs: world.timeMs + WALL_AHEAD_MS + TIMEOUT_MS }
     const listed = listAll(world.machine, 'q', 'in-flight')
     expect(listed).toMatchObject([held])
-    expect(world.machine.inFlight('q', 10)).toMatchObject([held])
-    expect(finish(world.machine.find(new Map([[message.index, [0]]])))).toMatchObject([{ state: 'held', ...held }])
-    expect(world.machine.queueStats('q')!.consumers).toBe(0)
+    expect(world.machine.queues.inFlight('q', 10)).toMatchObject([held])
+    expect(finish(world.machine.queues.find(new Map([[message.index, [0]]])))).toMatchObject([
+      { state: 'held', ...held },
+    ])
+    expect(world.machine.queues.stats('q')!.consumers).toBe(0)
     const effects = client.control({ type: 'removeMessages', queue: 'q', messages: [listed[0]!.handle] })
     expect([resultOf(effects), settle('ack', [receipt!])]).toEqual([{ count: 1 }, { 0: gone }])
   })
@@ -121,7 +123,7 @@ describe('a detached delivery', () => {
     const take = () => receiptsOf(client.control(takeCommand({ queue: 's.g', max: 2 })))
     const [first, second] = take()
     client.control(settleCommand('ack', [first!], 0, 's.g'))
-    expect(world.machine.queueStats('s.g')).toMatchObject({ ready: 1, unsettled: 1 })
+    expect(world.machine.queues.stats('s.g')).toMatchObject({ ready: 1, unsettled: 1 })
     client.control({ type: 'seekGroup', queue: 's.g' })
     expect(numbersOf(take())).toEqual([0, 1])
     expect(resultOf(client.control(settleCommand('ackLate', [second!], 0, 's.g')))).toEqual({ 0: gone })
@@ -145,7 +147,7 @@ describe('a receipt whose deadline has passed', () => {
       expect(settle(action, receipts)).toEqual({ 0: requeued })
     }
     expect(settle('ackLate', [...receipts, ...receipts])).toEqual({ 1: gone })
-    expect([counts(), world.machine.queueStats('q')!.settled]).toEqual([{ ready: 1, unsettled: 0 }, 1])
+    expect([counts(), world.machine.queues.stats('q')!.settled]).toEqual([{ ready: 1, unsettled: 0 }, 1])
     expect(numbersOf(take())).toEqual([1])
   })
 })

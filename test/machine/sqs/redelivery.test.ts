@@ -70,7 +70,7 @@ describe('a message that has failed in three takes', () => {
     scene.send('q', ...keyed('aaa'))
     expect(fail(scene, 6)).toBe('000111')
     scene.client.consume('q')
-    expect(scene.world.machine.inFlight('q', 10)).toMatchObject([{ position: 0 }])
+    expect(scene.world.machine.queues.inFlight('q', 10)).toMatchObject([{ position: 0 }])
     expect(numbersOf(scene.take())).toEqual([2, 1])
   })
 
@@ -80,7 +80,7 @@ describe('a message that has failed in three takes', () => {
     for (let i = 0; i < 130; i++) settle('release', take({ max: 100 }).reverse())
     const order = take({ max: 1000, batchesKeys }).map(({ message }) => 1000 * message.index + message.position)
     expect([order.length, order]).toEqual([1000, order.map((_, i) => order[0]! + i)])
-    expect(world.machine.queueStats('q')).toMatchObject({ ready: 2000 })
+    expect(world.machine.queues.stats('q')).toMatchObject({ ready: 2000 })
   })
 
   it('stays first for other consumers, and in machine version 5', () => {
@@ -88,7 +88,7 @@ describe('a message that has failed in three takes', () => {
     for (const { send } of [scene, former]) send('q', {}, {})
     expect([fail(scene, 3), fail(former, 5)]).toEqual(['000', '00000'])
     scene.client.receive('q')
-    expect(scene.world.machine.inFlight('q', 1)).toMatchObject([{ position: 0 }])
+    expect(scene.world.machine.queues.inFlight('q', 1)).toMatchObject([{ position: 0 }])
   })
 
   it('lets the messages pass that its group has not read from the stream yet', () => {
@@ -222,8 +222,8 @@ describe('the dead letters of takes with batchesKeys', () => {
     const { world, client, kill, counts, runTimers } = deadScene()
     kill('q', 'aa')
     kill('r', 'aab')
-    expect(world.machine.deadLetters('dead').map(({ messages }) => messages)).toEqual([2, 3])
-    expect(world.machine.peek('dead', 1, { origin: 'r' })!.deaths).toMatchObject([[{ queue: 'r' }]])
+    expect(world.machine.queues.deadLetters('dead').map(({ messages }) => messages)).toEqual([2, 3])
+    expect(world.machine.queues.peek('dead', 1, { origin: 'r' })!.deaths).toMatchObject([[{ queue: 'r' }]])
     client.control({ type: 'redrive', queue: 'dead', origin: 'r' })
     runTimers(world.timeMs + 10)
     expect(['q', 'r', 'dead'].map((queue) => counts(queue).ready)).toEqual([0, 3, 2])

@@ -41,7 +41,7 @@ export function takeScene(settings: FixedSettings & SettingChanges = {}, given?:
       return effects.some((each) => each.type === 'outcome' && each.outcome.result) ? resultOf(effects) : {}
     },
     counts(queue = 'q') {
-      const { ready, unsettled, delayed } = world.machine.queueStats(queue)!
+      const { ready, unsettled, delayed } = world.machine.queues.stats(queue)!
       return { ready, unsettled, ...(delayed > 0 && { delayed }) }
     },
   }

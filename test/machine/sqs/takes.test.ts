@@ -29,7 +29,7 @@ describe('a take with batchesKeys', () => {
     take({ batchesKeys, max: 4 })
     client.control(takeCommand({ batchesKeys, waitMs: 60_000 }))
     runTimers(world.timeMs + TIMEOUT_MS + 1001)
-    expect(world.machine.inFlight('q', 10)).toMatchObject([0, 1, 2, 3, 4].map((position) => ({ position })))
+    expect(world.machine.queues.inFlight('q', 10)).toMatchObject([0, 1, 2, 3, 4].map((position) => ({ position })))
   })
 
   it('shares no key with a take that waits beside it', () => {
@@ -56,7 +56,7 @@ describe('a take that waits', () => {
   it('keeps its queue from expiring, and the idle time counts from its end', () => {
     const { world, take } = takeScene({ expiresMs: 1000 })
     take({ waitMs: 5000 })
-    const exists = [5000, 999, 1].map((ms) => world.advance(ms) && world.machine.queueStats('q') !== undefined)
+    const exists = [5000, 999, 1].map((ms) => world.advance(ms) && world.machine.queues.stats('q') !== undefined)
     expect(exists).toEqual([true, true, false])
   })
 
@@ -66,7 +66,7 @@ describe('a take that waits', () => {
     take({ waitMs: 5000 })
     const { consumer } = client.consume('q')
     expect(typesOf(client.control({ type: 'cancel', consumer }))).toContain('cancelled')
-    expect(world.machine.queueStats('q')).toBeUndefined()
+    expect(world.machine.queues.stats('q')).toBeUndefined()
   })
 })
 

@@ -17,13 +17,13 @@ it.each([
   declare('s')
   publish(SIZES, attributes)
   world.advance(1)
-  const { identity } = world.machine.stream('s')!
+  const { identity } = world.machine.streams.info('s')!
   const counts = (bytesMax: number) =>
-    world.machine
+    world.machine.streams
       .planRead('s', { identity, offsets: [], waitMs: 0 }, bytesMax, Infinity)!
       .runs.map(({ count }) => count)
   expect(counts(Infinity)).toEqual([2, 1, 1, 1, 2])
-  expect(world.machine.streamTotals.tailRuns).toBe(5)
+  expect(world.machine.streams.totals.tailRuns).toBe(5)
   // A page ends with the batch that fills it.
   expect([1, 64 * KIB, 64 * KIB + 1].map(counts)).toEqual([[2], [2], [2, 1]])
 })

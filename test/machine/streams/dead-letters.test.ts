@@ -9,10 +9,10 @@ function archive(given = scene(), settings = {}) {
   const { world, client, configure } = given
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['t'], ...settings })
   configure('q', { ttlMs: 0, deadLetter: { topic: 't' } })
-  const { id } = world.machine.streamOutline('s')!
+  const { id } = world.machine.streams.metadata('s')!
   /** The frames that a leader would propose. */
   const copies = (): TestFrame[] =>
-    world.machine.planCopies(id, 10)!.letters.map(({ orderIndex, orderNumber, metadata }) => ({
+    world.machine.streams.planCopies(id, 10)!.letters.map(({ orderIndex, orderNumber, metadata }) => ({
       kind: 'feed',
       feed: { queue: id, revision: 0, partition: 0, from: orderIndex, next: orderNumber, missed: 0 },
       fed: {
@@ -25,8 +25,8 @@ function archive(given = scene(), settings = {}) {
       },
     }))
   const counts = () => ({
-    waiting: world.machine.streamDeadLetters.count,
-    stored: world.machine.streamBrief('s')!.appended,
+    waiting: world.machine.streams.deadLetters.count,
+    stored: world.machine.streams.counts('s')!.appended,
     kept: given.ready(DEAD_LETTERS)[0],
   })
   return { ...given, copies, counts }
@@ -65,7 +65,7 @@ describe('dead letters for a stream', () => {
     for (let i = 1; i < 100; i++) client.control({ type: 'declareStream', stream: `s${i}`, retention: {}, bind: ['t'] })
     configure('q')
     send('q', ...Array.from({ length: 1500 }, (_, i) => ({ key: `${i}` })))
-    expect(world.machine.queueStats(DEAD_LETTERS)!.delayed).toBeGreaterThan(0)
+    expect(world.machine.queues.stats(DEAD_LETTERS)!.delayed).toBeGreaterThan(0)
     runTimers()
     expect(counts()).toEqual({ waiting: 150_000, stored: 0, kept: 0 })
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
@@ -78,7 +78,7 @@ describe('dead letters for a stream', () => {
     send('q', {})
     expect(remove(false)).toBe('Precondition')
     configure('q', { deadLetter: null })
-    expect([remove(true), remove(false), world.machine.streamDeadLetters.count]).toEqual(['Precondition', 'ok', 0])
+    expect([remove(true), remove(false), world.machine.streams.deadLetters.count]).toEqual(['Precondition', 'ok', 0])
   })
 
   it('go to the default dead-letter queue before machine version 6', () => {

@@ -23,5 +23,5 @@ it('a checkpoint keeps the AMQP declaration that has created a stream', () => {
   const { world, client } = streamScene()
   for (const age of ['1h', '2h'])
     client.control({ type: 'declareStream', stream: 's', retention: {}, amqp: { 'x-max-age': age } })
-  expect(restoredFrom(bytesOf(world.machine.checkpoint())).streamBrief('s')!.amqp).toEqual({ 'x-max-age': '1h' })
+  expect(restoredFrom(bytesOf(world.machine.checkpoint())).streams.counts('s')!.amqp).toEqual({ 'x-max-age': '1h' })
 })

@@ -24,16 +24,16 @@ function groupScene({ world = undefined as World | undefined, segmentBytes = lim
     ({ type: 'declareGroup', stream: 's', queue: 's.g', ...fields }) as const
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['#'], segmentBytes })
   client.control(declaring())
-  const [id] = machine.groupIds()
+  const [id] = machine.streamGroups.ids()
   return {
     ...made,
     id: id!,
     declaring,
     group: (fields: GroupFields) => client.control(declaring(fields)),
-    stats: (queue = 's.g') => machine.queueStats(queue)!,
+    stats: (queue = 's.g') => machine.queues.stats(queue)!,
     /** What a leader would propose now, with up to `most` messages. Undefined if the group needs no feed. */
     nextFeed(most = 1_000): FeedFrame | undefined {
-      const plan = machine.planFeed(id!)
+      const plan = machine.streamGroups.planFeed(id!)
       if (plan === undefined) return undefined
       const { queue, revision, partition, from, offset, end, room } = plan
       const messages = upTo(Math.min(most, room, end - offset)).map(() => Uint8Array.of(0, 1))
@@ -89,11 +89,11 @@ it('Offsets from before a restore do not fit a reader, since they are used again
   const { world, publish } = groupScene({ world: new World() })
   publish(small(2))
   const { machine } = world
-  const before = machine.stream('s')!.identity
-  const read = (identity: string) => machine.planRead('s', { identity, offsets: [1], waitMs: 0 }, 100, 1)
+  const before = machine.streams.info('s')!.identity
+  const read = (identity: string) => machine.streams.planRead('s', { identity, offsets: [1], waitMs: 0 }, 100, 1)
   expect(read(before)?.runs).toHaveLength(1)
   machine.leaveCluster(2 ** 30)
-  expect([read(before), read(machine.stream('s')!.identity)?.runs.length]).toEqual([undefined, 1])
+  expect([read(before), read(machine.streams.info('s')!.identity)?.runs.length]).toEqual([undefined, 1])
 })
 
 describe('a feed', () => {
@@ -370,7 +370,7 @@ describe('the limits', () => {
   ])('A declaration with a wrong field makes no group: %#', (fields) => {
     const { world, group } = groupScene()
     expect(codeOf(group({ queue: 's.new', ...(fields as GroupFields) }))).toBe('Validation')
-    expect(world.machine.queueStats('s.new')).toBeUndefined()
+    expect(world.machine.queues.stats('s.new')).toBeUndefined()
   })
 
   it.each([

@@ -28,7 +28,7 @@ describe('all streams together', () => {
     expect(codeOf(declare('s', {}, most + 1))).toBe('Validation')
     declare('s', {}, most - 2)
     expect(codeOf(declare('other', {}, 3))).toBe('LimitExceeded')
-    expect(world.machine.stream('other')).toBeUndefined()
+    expect(world.machine.streams.info('other')).toBeUndefined()
     expect([declare('other', {}, 2), declare('other', {}, 2), declare('s')].map(codeOf)).toEqual(['ok', 'ok', 'ok'])
     expect([declare('other', {}, 3), declare('third')].map(codeOf)).toEqual(['LimitExceeded', 'LimitExceeded'])
     client.control({ type: 'deleteStream', stream: 'other' })
@@ -46,7 +46,7 @@ describe('all streams together', () => {
     expect([bind('s.0', 'new'), bind('s.0', 'p.0')]).toEqual(['LimitExceeded', 'ok'])
     for (let i = 1; i < limits.streamBindingsMax / most; i++) expect(declare(`s.${i}`, most)).toBe('ok')
     expect(declare('last', 1)).toBe('LimitExceeded')
-    expect(world.machine.stream('last')).toBeUndefined()
+    expect(world.machine.streams.info('last')).toBeUndefined()
     expect([declare('last', 0), bind('last', 'new')]).toEqual(['ok', 'LimitExceeded'])
     client.control({ type: 'unbindStream', stream: 's.0', pattern: 'p.0' })
     expect(bind('last', 'new')).toBe('ok')
@@ -55,7 +55,7 @@ describe('all streams together', () => {
   it('take a long delayed batch, although they could not take each of its messages as a batch', () => {
     const { world, publish } = withAllStreams()
     expect(codeOf(publish(small(limits.frameMessagesMax), { delayMs: 9 }))).toBe('none')
-    expect(world.machine.stream('s.7')!.delayed).toBe(limits.frameMessagesMax)
+    expect(world.machine.streams.info('s.7')!.delayed).toBe(limits.frameMessagesMax)
   })
 
   it('reject delayed publishes at their limit, for their queues too, and take all others', () => {
@@ -72,14 +72,14 @@ describe('all streams together', () => {
     )
     expect(codesOf(transact('t', 'other', 't'))).toEqual(['QueueFull'])
     expect(codesOf(publish(small(2), [later, { delayMs: 8 }]))).toEqual(['QueueFull'])
-    expect(machine.streamTotals.delayedRuns).toBe(limits.delayedBatchesMax)
-    expect(machine.queueStats('q')!.delayed).toBe(most)
+    expect(machine.streams.totals.delayedRuns).toBe(limits.delayedBatchesMax)
+    expect(machine.queues.stats('q')!.delayed).toBe(most)
 
     expect(codesOf(client.publish('t'))).toEqual([])
     expect(held('s.0').next).toBe(1)
     client.control({ type: 'deleteStream', stream: 's.1' })
     expect(codesOf(transact('other'))).toEqual([])
-    expect(machine.streamTotals.delayedRuns).toBe(limits.delayedBatchesMax - most)
+    expect(machine.streams.totals.delayedRuns).toBe(limits.delayedBatchesMax - most)
     expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 
@@ -95,8 +95,8 @@ describe('all streams together', () => {
       small(count).map((_, i) => ({ key: `${i}` })),
     )
     expect(effects.filter(({ type }) => type === 'seal')).toHaveLength(100)
-    expect(machine.streamTotals.segments).toBe(100)
-    expect(machine.streamTotals.tailRuns / ALL_TAILS_RUNS_MAX).toBeCloseTo(0.5)
+    expect(machine.streams.totals.segments).toBe(100)
+    expect(machine.streams.totals.tailRuns / ALL_TAILS_RUNS_MAX).toBeCloseTo(0.5)
     expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 })

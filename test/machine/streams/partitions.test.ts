@@ -38,8 +38,8 @@ it('A reader gets the messages of all partitions in the order in which they were
   for (let i = 0; i < 2; i++) publish(small(keys.length), keys)
   const index = world.entries.length
   world.advance(5)
-  const { identity } = world.machine.stream('s')!
-  const { runs } = world.machine.planRead('s', { identity, offsets: [], waitMs: 0 }, Infinity, Infinity)!
+  const { identity } = world.machine.streams.info('s')!
+  const { runs } = world.machine.streams.planRead('s', { identity, offsets: [], waitMs: 0 }, Infinity, Infinity)!
   const published = [index - 1, index].flatMap((each) => keys.map((_, position) => [each, position]))
   expect(runs.map((run) => [run.index, run.position])).toEqual([...published, [index - 2, 0]])
 })

@@ -34,7 +34,7 @@ describe('a retention by age', () => {
     expect(held().first).toBe(0)
     expect(runTimers()).toBe(1)
     expect(held()).toEqual({ first: 3, next: 3, bytes: 0 })
-    expect([world.machine.nextTimerMs(), world.machine.streamTotals.tailRuns]).toEqual([undefined, 0])
+    expect([world.machine.nextTimerMs(), world.machine.streams.totals.tailRuns]).toEqual([undefined, 0])
   })
 
   it('takes at most one entry a second, however many batches reach their age', () => {
@@ -65,9 +65,14 @@ it('A reader learns which of its next messages are gone', () => {
   const { world, declare, publish } = streamScene()
   declare('s', { count: 3 })
   publish(small(10))
-  const { identity } = world.machine.stream('s')!
+  const { identity } = world.machine.streams.info('s')!
   const plan = (offset: number, ends?: number[]) =>
-    world.machine.planRead('s', { identity, offsets: [offset], waitMs: 0, ...(ends && { ends }) }, Infinity, Infinity)
+    world.machine.streams.planRead(
+      's',
+      { identity, offsets: [offset], waitMs: 0, ...(ends && { ends }) },
+      Infinity,
+      Infinity,
+    )
   expect(plan(2)).toEqual({ offsets: [2], gap: [0, 2, 5], runs: [] })
   expect(plan(2, [4])).toEqual({ offsets: [2], gap: [0, 2, 2], runs: [] })
   expect(plan(7)).toMatchObject({ runs: [{ offset: 7, count: 3, position: 7 }] })

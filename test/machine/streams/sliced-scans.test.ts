@@ -16,7 +16,7 @@ it('pauses in the scans for names and timestamps, and still reaches the last key
     )
   world.advance(1_000)
   publish(small(1), { key: 'last' })
-  const partition = machine.partition('meshmq.keys', 0)!
+  const partition = machine.streams.partition('meshmq.keys', 0)!
   const scans = [
     machine.redis.names((name) => name === 'last'),
     partition.latestTimestamp(),

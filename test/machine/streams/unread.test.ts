@@ -10,7 +10,7 @@ function groupsScene(groups: number) {
   const { client, world } = made
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['#'] })
   for (let i = 0; i < groups; i++) client.control({ type: 'declareGroup', stream: 's', queue: `s.${i}` })
-  const ids = [...world.machine.groupIds()]
+  const ids = [...world.machine.streamGroups.ids()]
   const remove = (group: number, places: object[]) => {
     const messages = places.map((place) => ({
       index: 0,
@@ -44,7 +44,7 @@ it('limits the removed messages of a group and of all groups, until they are pas
     expect(codeOf(remove(group, [{ offset: most }]))).toBe('LimitExceeded')
   }
   expect(codeOf(remove(4, [{ offset: 0 }]))).toBe('LimitExceeded')
-  expect(restoredFrom(bytesOf(world.machine.checkpoint())).queueStats('s.0')!.group!.lag).toBe(1_000)
+  expect(restoredFrom(bytesOf(world.machine.checkpoint())).queues.stats('s.0')!.group!.lag).toBe(1_000)
   client.control({ type: 'purgeQueue', queue: 's.0' })
   expect(resultOf(remove(4, [{ offset: 0 }]))).toEqual({ count: 1 })
 })

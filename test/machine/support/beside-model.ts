@@ -236,7 +236,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
   const others = effects.filter((effect) => !apart.includes(effect.type) || isRepeat(effect)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)
-  const cursorOf: CursorOf = ({ queue }, partition) => machine.cursorOf(queue.id, partition)?.offset ?? 0
+  const cursorOf: CursorOf = ({ queue }, partition) => machine.streamGroups.cursorOf(queue.id, partition)?.offset ?? 0
   expectEqual(model.acceptDeliveries(deliveries, cursorOf), [])
   compareFeedable(model, effects)
   compareConsumerGroups(machine, model, effects)
@@ -252,7 +252,7 @@ function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]
   for (const queue of model.queues) {
     const died = model.waitingIn(queue, 'ready').filter(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
     if (died.length < 2) continue
-    const { indexes, positions, deaths } = machine.peek(queue.name, model.messages.length)!
+    const { indexes, positions, deaths } = machine.queues.peek(queue.name, model.messages.length)!
     const isAt = (i: number, each: ModelMessage) => {
       return each.index === indexes[i] && each.position === positions[i] && isDeepStrictEqual(each.deaths, deaths[i])
     }
@@ -273,7 +273,7 @@ function compareStates(machine: Machine, model: Model): void {
   compareResults(machine, model)
   compareUsers(machine, model)
   compareSessions(machine, model)
-  expectEqual(machine.schedules(), model.schedules)
+  expectEqual(machine.schedules.all(), model.schedules)
   expectConservation(machine, model)
   const [timerMs, dueMs] = [machine.nextTimerMs(), model.dueMs()].map((each) => each ?? Number.POSITIVE_INFINITY)
   if (timerMs! > dueMs!) expect(timerMs).toBeLessThanOrEqual(dueMs!)
@@ -301,9 +301,9 @@ function followTexts(expected: readonly Effect[], effects: readonly Effect[]): v
 }
 
 function compareQueues(machine: Machine, model: Model): void {
-  expectEqual(machine.queueNames(), model.queues.map((each) => each.name).sort())
+  expectEqual(machine.queues.names(), model.queues.map((each) => each.name).sort())
   for (const queue of model.queues) {
-    expectFields(machine.queueStats(queue.name)!, {
+    expectFields(machine.queues.stats(queue.name)!, {
       durable: queue.durable,
       exclusive: queue.owner !== undefined,
       ready: model.waitingIn(queue, 'ready').length + (queue.group ? unreadBy(queue.group) : 0),
@@ -319,7 +319,7 @@ function compareQueues(machine: Machine, model: Model): void {
 
 function compareNewStats(machine: Machine, model: Model, queue: ModelQueue): void {
   const settings = changeable.map((name) => [name, model.settingOf(queue, name)])
-  expectFields(machine.queueStats(queue.name)!, {
+  expectFields(machine.queues.stats(queue.name)!, {
     ...Object.fromEntries(settings),
     deadLettered: queue.deadLettered,
     paused: queue.pausedUntilMs !== undefined,
@@ -330,7 +330,7 @@ function compareNewStats(machine: Machine, model: Model, queue: ModelQueue): voi
     const kind = `${deaths[0]!.queue} ${deaths[0]!.reason}`
     kinds.set(kind, (kinds.get(kind) ?? 0) + 1)
   }
-  const counted = machine
+  const counted = machine.queues
     .deadLetters(queue.name)
     .map((each) => [`${each.queue} ${each.reason}`, each.messages] as const)
   expectEqual(new Map(counted), kinds)
@@ -359,17 +359,17 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
 }
 
 function compareUsers(machine: Machine, model: Model): void {
-  const users = machine.users().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => {
+  const users = machine.users.all().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => {
     return { name, password, tokens: Object.fromEntries(tokens), accessKeys: [...accessKeys], rights, denied, quotas }
   })
   expectEqual(users, model.users)
-  for (const { name } of users) expectEqual(machine.usage(name), usageOf(model, name))
+  for (const { name } of users) expectEqual(machine.users.usage(name), usageOf(model, name))
 }
 
 function compareSessions(machine: Machine, model: Model): void {
-  expectEqual([...machine.bootsOf()].sort(byNode), [...model.boots].sort(byNode))
+  expectEqual([...machine.sessions.boots()].sort(byNode), [...model.boots].sort(byNode))
   for (const session of model.sessions) {
-    expectFields(machine.session(session.id)!, {
+    expectFields(machine.sessions.get(session.id)!, {
       user: session.user,
       attachment: session.to,
       connection: session.connection,
@@ -380,7 +380,10 @@ function compareSessions(machine: Machine, model: Model): void {
   }
   for (const { node } of model.boots) {
     const attached = model.sessions.filter(({ to }) => to?.node === node)
-    expectEqual([...machine.sessionsOf(node)].map((each) => each.session).sort(), attached.map(({ id }) => id).sort())
+    expectEqual(
+      [...machine.sessions.attachedTo(node)].map((each) => each.session).sort(),
+      attached.map(({ id }) => id).sort(),
+    )
   }
   for (const topic of ['x.y', 'w', 'x.z.z']) {
     const heard = model.listeners.filter(({ session, pattern }) => {
@@ -388,7 +391,7 @@ function compareSessions(machine: Machine, model: Model): void {
       return isHeard && mayRespond(model, session, topic)
     })
     expectEqual(
-      machine.listeners(topic),
+      machine.sessions.listeners(topic),
       heard.map(({ id, session }) => ({ session: session.id, listener: id, to: session.to })),
     )
   }
@@ -398,8 +401,8 @@ function compareSessions(machine: Machine, model: Model): void {
 function expectConservation(machine: Machine, model: Model): void {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped, failed, failedOften } = machine.totals
   let held = 0
-  for (const name of machine.queueNames()) {
-    const stats = machine.queueStats(name)!
+  for (const name of machine.queues.names()) {
+    const stats = machine.queues.stats(name)!
     held += stats.ready - unreadOf(stats) + stats.unsettled + stats.delayed
   }
   expectEqual(held, routedCopies + joined - acked - rejected - died - redriven - moved - dropped)

@@ -5,7 +5,7 @@ import type { Model } from '../model/model.ts'
 
 export function compareBindings(machine: Machine, model: Model): void {
   const actual = model.exchanges.flatMap(({ name }) =>
-    machine
+    machine.routing
       .bindingsFrom(name)!
       .map(({ to, key, arguments: values }) => [name, to.name, 'isAbsent' in to, key, values].join()),
   )

@@ -23,7 +23,7 @@ export function offering(...names: string[]) {
 export function groupScene(given?: World) {
   const { world, client, declare } = streamScene(given)
   declare('s', {}, 2)
-  const group = () => world.machine.consumerGroup('g')!
+  const group = () => world.machine.consumerGroups.get('g')!
   const run = (command: KafkaGroupCommand) => codeOf(client.control(command))
   const join = (member: string, fields: Partial<Join> = {}) => run(joining(member, fields))
   const sync = (member: string, generation = group().generation) => {
@@ -44,7 +44,7 @@ export function groupScene(given?: World) {
     },
     hear: (...ids: string[]) =>
       world.node({ type: 'membersHeard', members: ids.map((id) => group().members.get(id)!.number) }),
-    committed: () => world.machine.consumerGroup('g')?.offsets.get('s')?.get(0)?.offset,
+    committed: () => world.machine.consumerGroups.get('g')?.offsets.get('s')?.get(0)?.offset,
     phase: () => [group().state, group().generation, ...group().members.keys()].join(' '),
   }
 }

@@ -8,24 +8,28 @@ import type { Model } from '../model/model.ts'
 const lastSeen = new WeakMap<Machine, Map<string, string>>()
 
 export function consumerGroupsOf(machine: Machine) {
-  return [...machine.consumerGroups()].map(({ name, state, generation, protocolType, protocol, leader, ...group }) => {
-    const members = [...group.members.values()].map((each) => {
-      return [
-        each.number,
-        each.id,
-        each.instance,
-        each.client,
-        each.host,
-        each.protocols,
-        each.assignment,
-        each.isJoining,
-      ]
-    })
-    const offsets = [...group.offsets].flatMap(([stream, partitions]) => {
-      return [...partitions].map(([partition, { offset, metadata }]) => `${stream} ${partition} ${offset} ${metadata}`)
-    })
-    return { name, state, generation, protocolType, protocol, leader, members, offsets: offsets.sort() }
-  })
+  return [...machine.consumerGroups.all()].map(
+    ({ name, state, generation, protocolType, protocol, leader, ...group }) => {
+      const members = [...group.members.values()].map((each) => {
+        return [
+          each.number,
+          each.id,
+          each.instance,
+          each.client,
+          each.host,
+          each.protocols,
+          each.assignment,
+          each.isJoining,
+        ]
+      })
+      const offsets = [...group.offsets].flatMap(([stream, partitions]) => {
+        return [...partitions].map(
+          ([partition, { offset, metadata }]) => `${stream} ${partition} ${offset} ${metadata}`,
+        )
+      })
+      return { name, state, generation, protocolType, protocol, leader, members, offsets: offsets.sort() }
+    },
+  )
 }
 
 /** Call it after each entry. Each change that a waiting member could see must also have an effect. */

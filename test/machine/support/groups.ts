@@ -38,7 +38,7 @@ export function followUnmatched(machine: Machine, model: ModelState): void {
   for (const group of groupsOf(model).filter(({ hasFiltered }) => hasFiltered)) {
     const unmatchedIn = (where: 'stream' | 'tail') =>
       unreadIn(group, where).filter((each) => !isMatch(group, each)).length
-    group.unmatched = unreadIn(group).length - unreadOf(machine.queueStats(group.queue.name)!)
+    group.unmatched = unreadIn(group).length - unreadOf(machine.queues.stats(group.queue.name)!)
     const isComplete = !group.isChecked || group.removed !== undefined || group.unmatched >= unmatchedIn('tail')
     expectEqual({ isComplete, isSound: group.unmatched <= unmatchedIn('stream') }, { isComplete: true, isSound: true })
   }
@@ -47,21 +47,21 @@ export function followUnmatched(machine: Machine, model: ModelState): void {
 export function compareGroups(machine: Machine, model: ModelState): void {
   const groups = groupsOf(model)
   expectEqual(
-    [...machine.groupIds()],
+    [...machine.streamGroups.ids()],
     groups.map(({ queue }) => queue.id),
   )
   for (const group of groups) {
     const { queue, stream, match, revision } = group
     const offsets = nextOffsetsOf(group)
-    const stats = machine.queueStats(queue.name)!.group!
+    const stats = machine.queues.stats(queue.name)!.group!
     const missed = group.hasFiltered ? Math.max(0, Math.min(stats.missed, missedOf(group))) : missedOf(group)
     expectFields(stats, { stream: stream.name, match, offsets, lag: lagOf(model, group), missed })
-    expectEqual(machine.cursorOf(queue.id, 0), { revision, offset: group.offsets[0] ?? 0 })
+    expectEqual(machine.streamGroups.cursorOf(queue.id, 0), { revision, offset: group.offsets[0] ?? 0 })
     const hasMore = stream.partitions.some(
       ({ sealed, messages }, i) => offsets[i]! >= sealed && offsets[i]! < messages.length,
     )
     expectEqual({ isStuck: hasMore && isStarved(model, group) }, { isStuck: false })
-    const plan = machine.planFeed(queue.id)
+    const plan = machine.streamGroups.planFeed(queue.id)
     const isFed = plan !== undefined
     const runsAhead = model.settingOf(queue, 'ttlMs') === undefined
     const isWanted = runsAhead || isStarved(model, group) || (isFed && mayBeStarved(model, group))

@@ -124,7 +124,7 @@ export function largeState(size: number) {
   world.apply(pipeline([{ type: 'take', name: 'streamed', ...reading, max: size, holds: true }]))
 
   const handles = (queue: string, state: MessageState) =>
-    finish(world.machine.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
+    finish(world.machine.queues.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
   const commands: {
     readonly [T in ControlCommand['type']]: readonly Omit<CommandOf<T>, 'type'>[]
   } = {

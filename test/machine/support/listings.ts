@@ -24,7 +24,7 @@ export function listAll(
 ): QueuedCopy[] {
   const all: QueuedCopy[] = []
   for (let after: ListCursor | undefined; ; ) {
-    const page = finish(machine.list(queue, state, after, pageSize, filter)!)
+    const page = finish(machine.queues.list(queue, state, after, pageSize, filter)!)
     all.push(...page.map(({ copy }) => copy))
     if (page.length < pageSize) return all
     after = page.at(-1)!.cursor
@@ -36,7 +36,7 @@ export function handleIn(
   machine: Machine,
   { queue, index, position, deaths }: ModelMessage,
 ): MessageHandle | undefined {
-  const copies = finish(machine.locate(queue.name, new Map([[index, [position]]]))!)
+  const copies = finish(machine.queues.locate(queue.name, new Map([[index, [position]]]))!)
   const alike = copies.filter((copy) => isDeepStrictEqual(copy.deaths, deaths))
   expectEqual(alike.length > 0, true)
   return alike.length === 1 ? alike[0]!.handle : undefined

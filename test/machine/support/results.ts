@@ -14,7 +14,7 @@ function runningIn(model: ModelState, queue: ModelQueue) {
 export function compareResults(machine: Machine, model: ModelState): void {
   let count = 0
   for (const queue of model.queues) {
-    const jobs = machine.jobs(queue.name)
+    const jobs = machine.queues.jobs(queue.name)
     expectEqual(jobs === undefined, model.settingOf(queue, 'results') === undefined)
     if (jobs === undefined) continue
     const results = (queue.results ?? []).map(({ timeMs: _, index: __, position: ___, ...job }) => job)
@@ -26,7 +26,7 @@ export function compareResults(machine: Machine, model: ModelState): void {
       texts(runningIn(model, queue).map((job) => [job.session, job.sequence, job.attempt, job.progress])),
     )
   }
-  expectEqual(machine.resultTotals.count, count)
+  expectEqual(machine.queues.resultTotals.count, count)
 }
 
 /** The places of the values that the log must keep. */

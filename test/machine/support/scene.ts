@@ -21,7 +21,7 @@ export function scene(world: World = new MirroredWorld(), version = MACHINE_VERS
       client.control({ type: 'overrideSettings', queues, settings }),
     send: (queue: string, ...attributes: MessageAttributes[]) =>
       world.apply({ ...client.publishFrame(...attributes.map(() => `#${queue}`)), attributes }),
-    ready: (...queues: string[]) => queues.map((queue) => world.machine.queueStats(queue)!.ready),
+    ready: (...queues: string[]) => queues.map((queue) => world.machine.queues.stats(queue)!.ready),
     /**
      * Lets time pass until no timer is left before `untilMs`. Returns the number of entries, which is at most `most`.
      */

@@ -10,12 +10,12 @@ export function compareKeys(machine: Machine, stream: ModelStream): void {
   const { messages, first, sealed } = partitions[0]!
   const keys = messages.map(({ envelope }) => keyIn(stream, envelope))
   const lasts = lastsOf(stream)
-  expectFields(machine.stream(name)!, { maxKeys })
+  expectFields(machine.streams.info(name)!, { maxKeys })
   for (const key of new Set(keys)) {
-    if (key !== undefined) expectEqual(machine.lastOffsetOf(name, key), lasts.get(key)?.offset)
+    if (key !== undefined) expectEqual(machine.streams.lastOffsetOf(name, key), lasts.get(key)?.offset)
   }
   for (let offset = Math.max(first, sealed); stream.maxBytes === 0 && offset < keys.length; offset++) {
-    const run = machine.placeOf(name, offset)!
+    const run = machine.streams.placeOf(name, offset)!
     if (!('envelope' in run) || keys[offset] === undefined) continue
     const previous = offset > run.offset ? offset - 1 : (run.previous ?? -1)
     // A link to a message that is gone may be there or not.
@@ -30,9 +30,9 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
   const values = [...lastsOf(stream)]
   const bytes = sumOf(values.map(([, value]) => value.bytes))
   expectEqual({ isOver: values.length > stream.maxKeys || bytes > maxBytes }, { isOver: false })
-  expectFields(machine.stream(name)!, { keys: values.length, maxBytes })
-  expectFields(machine.stream(name)!.partitions[0]!, { count: values.length, bytes })
-  const store = machine.storeOf(name)!
+  expectFields(machine.streams.info(name)!, { keys: values.length, maxBytes })
+  expectFields(machine.streams.info(name)!.partitions[0]!, { count: values.length, bytes })
+  const store = machine.streams.storeOf(name)!
   expectEqual(store.keys('', 0), { keys: values.map(([key]) => key) })
   for (const [key, value] of values) expectFields(store.get(key)!, value)
   const placeOf = (offset: number) => {
@@ -69,10 +69,10 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
 
 /** Undefined: the store has forgotten tombstones that the reader needs. */
 export function readStore(machine: Machine, name: string, from: number, snapshotAt: number, countMax: number) {
-  const { identity } = machine.stream(name)!
+  const { identity } = machine.streams.info(name)!
   const read: [offset: number, index: number, position: number][] = []
   for (let offset = from; ; ) {
-    const { runs, searched } = machine.planRead(
+    const { runs, searched } = machine.streams.planRead(
       name,
       { identity, offsets: [offset], snapshotAt: [snapshotAt], waitMs: 0 },
       Infinity,

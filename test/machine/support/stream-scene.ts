@@ -17,7 +17,7 @@ export function streamScene(given?: World) {
     publish: (sizes: readonly number[], attributes: MessageAttributes | readonly MessageAttributes[] = {}) =>
       world.apply({ ...client.publishFrame(...sizes.map(() => 't')), sizes, attributes }),
     /** The first partition of the stream. */
-    held: (stream = 's') => world.machine.stream(stream)!.partitions[0]!,
+    held: (stream = 's') => world.machine.streams.info(stream)!.partitions[0]!,
   }
 }
 

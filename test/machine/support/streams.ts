@@ -19,13 +19,13 @@ interface Reading {
 
 /** Returns the messages of each partition, read page by page. A gap is skipped. Sealed ones have no place in the log. */
 export function readAll(machine: Machine, name: string, reading: Reading = {}): ReadMessage[][] {
-  const { identity, partitions, maxBytes, isCompacted } = machine.stream(name)!
+  const { identity, partitions, maxBytes, isCompacted } = machine.streams.info(name)!
   if (isCompacted) return partitions.map((_, number) => readPartition(machine, name, number))
   if (maxBytes !== undefined) return [readStore(machine, name, 0, 0, Infinity)!]
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])
   for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ; ) {
-    const { gap, sealed, runs, ...plan } = machine.planRead(
+    const { gap, sealed, runs, ...plan } = machine.streams.planRead(
       name,
       { identity, offsets, ...(ends && { ends }), waitMs: 0 },
       bytesMax,
@@ -56,7 +56,7 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
 
 /** Reads a partition that has no segments, as an adapter does: the committed messages, or all. */
 export function readPartition(machine: Machine, name: string, number: number, withAborted = false): ReadMessage[] {
-  const view = machine.partition(name, number)!
+  const view = machine.streams.partition(name, number)!
   const { first, stable, next } = view.offsets
   const end = withAborted ? next : stable
   const { runs } = first < end ? view.plan(first, end, Infinity, Infinity, withAborted) : { runs: [] }
@@ -87,13 +87,13 @@ export function followSeal(model: ModelState, { before, segment, runs }: Seal): 
 }
 
 export function compareStreams(machine: Machine, model: ModelState): void {
-  expectEqual(machine.streamCount, model.streams.length)
+  expectEqual(machine.streams.count, model.streams.length)
   for (const stream of model.streams) {
     const { name, retention, segmentBytes, patterns, partitions, delayed } = stream
-    const info = machine.stream(name)!
+    const info = machine.streams.info(name)!
     expectFields(info, { retention, segmentBytes, bindings: [...patterns].sort(), delayed: delayed.length })
-    expectEqual(machine.streamBrief(name)!.amqp, stream.amqp)
-    expectEqual(machine.streamDeadLetters.of(stream.id)?.messages.length, stream.deadLetters)
+    expectEqual(machine.streams.counts(name)!.amqp, stream.amqp)
+    expectEqual(machine.streams.deadLetters.of(stream.id)?.messages.length, stream.deadLetters)
     expectEqual(
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),
@@ -111,7 +111,7 @@ export function compareStreams(machine: Machine, model: ModelState): void {
 /** Adopts the machine's choice of when a message that has reached its age is removed. */
 export function followRetention(machine: Machine, model: ModelState): void {
   for (const { name, partitions } of model.streams.filter((each) => !isStore(each))) {
-    const held = machine.stream(name)!.partitions
+    const held = machine.streams.info(name)!.partitions
     for (const [number, partition] of partitions.entries()) followAge(partition, held[number]!.first)
   }
 }
@@ -144,7 +144,7 @@ function compareTimes(machine: Machine, { name, partitions }: ModelStream, { old
   if (isSealed) expect(oldestMs).toBeLessThanOrEqual(Math.min(...held))
   else expectEqual(oldestMs, held.length === 0 ? undefined : Math.min(...held))
   const atMs = held[held.length >> 1] ?? 0
-  for (const [number, found] of machine.findTime(name, atMs)!.entries()) {
+  for (const [number, found] of machine.streams.findTime(name, atMs)!.entries()) {
     const expected = Math.max(partitions[number]!.first, times[number]!.filter((ms) => ms < atMs).length)
     if (typeof found === 'number') expectEqual(found, expected)
     else expectEqual([found.first <= expected, expected < found.next], [true, true])

@@ -82,7 +82,7 @@ export class Cluster {
   }
 
   get segments(): readonly StreamSegment[] {
-    return this.leader.core!.replica.machine.segments()
+    return this.leader.core!.replica.machine.streams.segments()
   }
 
   /** The node is not started, and the others learn its address at their next start. */

@@ -17,7 +17,7 @@ export const killsAllClients: FinalCheck = async (context) => {
   await run(detachedWithinMs, () => attached().length === 0)
   if (attached().length > 0) throw new Violation('a closed socket detaches its session', attached().join(' '))
   await handOver(context)
-  const left = () => sessions.filter((id) => leader()?.replica.machine.session(id) !== undefined)
+  const left = () => sessions.filter((id) => leader()?.replica.machine.sessions.get(id) !== undefined)
   await run(
     forgottenWithinMs,
     () => leader() !== undefined && left().length === 0 && exclusiveQueues(context).length === 0,
@@ -34,13 +34,13 @@ const detachedWithinMs = 3_000
 /** The sessions that are attached to any node, according to the leader. */
 function attachedSessions({ leader, nodes }: CheckContext): number[] {
   const { machine } = leader()?.replica ?? {}
-  return nodes.flatMap(({ id }) => [...(machine?.sessionsOf(id) ?? [])].map(({ session }) => session))
+  return nodes.flatMap(({ id }) => [...(machine?.sessions.attachedTo(id) ?? [])].map(({ session }) => session))
 }
 
 /** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
   const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, 'meshmq.dead-letters']
-  return (leader()?.replica.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
+  return (leader()?.replica.machine.queues.names() ?? []).filter((name) => !durable.includes(name))
 }
 
 async function handOver({ leader, run }: CheckContext): Promise<void> {

@@ -41,7 +41,7 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
   // A read may be the first to meet the damage in a node's log. That node then exits, as it should.
   const nodes = cluster.nodes.filter(({ disk }) => !disk.isCorrupt)
   const { machine } = leader()!.replica
-  const existing = (names: Iterable<string>) => [...names].filter((name) => machine.kindOf(name) !== undefined)
+  const existing = (names: Iterable<string>) => [...names].filter((name) => machine.queues.kindOf(name) !== undefined)
   const unexpired = existing(history.expiring)
   if (unexpired.length > 0) throw new Violation('a key expires', unexpired.join(' '))
   const found: Written[] = []

@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import type { StreamBrief } from '../../../../wire/model/stream.ts'
+import type { StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
@@ -267,7 +267,7 @@ export function checkCompatible(host: Namespace, queue: string, current: QueueSe
  * Throws AmqpError 406 if the declaration differs from that of the stream. If an SDK client has created the stream, only
  * the type, the flags and the given limits are compared.
  */
-export function checkStream(host: Namespace, queue: string, stream: StreamBrief, wanted: QueueSettings): void {
+export function checkStream(host: Namespace, queue: string, stream: StreamCounts, wanted: QueueSettings): void {
   if (stream.amqp !== undefined) return checkEquivalence(host, queue, { amqp: stream.amqp }, wanted)
   const amqp = { ...wanted.amqp, durable: true, autoDelete: false, 'x-queue-type': 'stream' }
   checkEquivalence(host, queue, { amqp }, wanted)

@@ -11,7 +11,7 @@ import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import type { StreamBrief } from '../../../../wire/model/stream.ts'
+import type { StreamCounts } from '../../../../wire/model/stream.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
 import type { ReplicaView } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -178,7 +178,7 @@ export class Consumers {
 
   async #consumeStream(
     queue: string,
-    stream: StreamBrief,
+    stream: StreamCounts,
     consumerTag: string,
     { noAck, arguments: table }: Methods['basic.consume'],
   ): Promise<Method> {
@@ -216,7 +216,7 @@ export class Consumers {
    * Throws AmqpError if it does not exist. The replica then also has all earlier publishes of the connection, which a
    * stream's consumer needs to determine its start offset.
    */
-  async #awaitQueue(queue: string): Promise<QueueSettings | StreamBrief> {
+  async #awaitQueue(queue: string): Promise<QueueSettings | StreamCounts> {
     const { host } = this.#context
     const name = host.fullName(queue)
     try {

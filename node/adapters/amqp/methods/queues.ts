@@ -8,7 +8,7 @@ import {
   SHARING_VERSION,
 } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { STREAMS_VERSION, type StreamBrief } from '../../../../wire/model/stream.ts'
+import { STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { ReplicaView } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
@@ -231,7 +231,7 @@ export class Queues {
     }
   }
 
-  #streamOf(queue: string, error: unknown): StreamBrief | undefined {
+  #streamOf(queue: string, error: unknown): StreamCounts | undefined {
     return streamBehind(this.#replica, this.#host.fullName(queue), error)
   }
 

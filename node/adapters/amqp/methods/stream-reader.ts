@@ -5,7 +5,7 @@ import {
   endsOf,
   type OffsetRange,
   OLDEST_OFFSET,
-  type StreamBrief,
+  type StreamCounts,
   type StreamInfo,
   type StreamPage,
 } from '../../../../wire/model/stream.ts'
@@ -32,7 +32,7 @@ export interface StreamMessage {
  * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The command
  * has checked the permission, and the replica has applied it.
  */
-export function streamBehind(replica: ReplicaView, name: string, error: unknown): StreamBrief | undefined {
+export function streamBehind(replica: ReplicaView, name: string, error: unknown): StreamCounts | undefined {
   return hasCode(error, 'NotFound') ? replica.streamBrief(name) : undefined
 }
 

@@ -2,7 +2,7 @@
  * Fetch, without fetch sessions. For a consumer with read_committed, the node itself omits the records of aborted
  * transactions, so no response needs to list aborted transactions.
  */
-import type { PartitionOffsets, StreamOutline } from '../../../../wire/model/stream.ts'
+import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import type { Request } from '../codec/types.ts'
 import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
@@ -119,7 +119,7 @@ class Changes {
 type Wanted = Request<'Fetch'>['topics'][number]['partitions'][number]
 
 class PartitionFetch {
-  stream: StreamOutline | undefined
+  stream: StreamMetadata | undefined
   failure: Failure | undefined
   /** Whether this partition gets no more records in this response, usually because a record did not fit. */
   isFull = false

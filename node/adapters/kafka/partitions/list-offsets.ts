@@ -1,5 +1,5 @@
 /** ListOffsets: the first and last offset of a partition, or the first record at or after a timestamp. */
-import type { StreamOutline } from '../../../../wire/model/stream.ts'
+import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream } from '../topics/names.ts'
@@ -59,7 +59,7 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
  */
 async function search(
   context: RequestContext,
-  { name: stream, id: streamId }: StreamOutline,
+  { name: stream, id: streamId }: StreamMetadata,
   partition: number,
   timestampMs: number,
   end: number,

@@ -1,6 +1,6 @@
 /** Produce: each record batch becomes one batch frame (wire/frames/batch.ts). Every `acks` is as durable as `all`. */
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
-import { keyWriteOf, type StreamOutline } from '../../../../wire/model/stream.ts'
+import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
 import { ByteWriter, DecodeError } from '../codec/bytes.ts'
@@ -146,7 +146,7 @@ async function store(
 
 function frameOf(
   batch: BatchReader,
-  { name, isCompacted, isStore }: StreamOutline,
+  { name, isCompacted, isStore }: StreamMetadata,
   partition: number,
   hasAppendTime: boolean,
   configs: Configs,

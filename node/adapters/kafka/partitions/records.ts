@@ -1,7 +1,7 @@
 /** Reads the records of one partition from the node's replica. */
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { PartitionRead } from '../../../../wire/frames/partition-page.ts'
-import type { PartitionOffsets, StreamOutline } from '../../../../wire/model/stream.ts'
+import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError, type Translation } from '../errors.ts'
 import { type KafkaRecord, recordOf } from '../records/message.ts'
 import type { RequestContext } from '../request-context.ts'
@@ -16,7 +16,7 @@ export const readErrors: Translation = {
 }
 
 /** Returns the partition's current offsets. Throws KafkaError if the stream was deleted in the meantime. */
-export function offsetsOf({ host }: RequestContext, { name, id }: StreamOutline, partition: number): PartitionOffsets {
+export function offsetsOf({ host }: RequestContext, { name, id }: StreamMetadata, partition: number): PartitionOffsets {
   const view = host.replica.partition(name, partition)
   if (view?.streamId === id) return view.offsets
   throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')

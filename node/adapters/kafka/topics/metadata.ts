@@ -1,6 +1,6 @@
 /** Metadata, DescribeCluster and FindCoordinator: the brokers, the topics, and where clients should send their requests. */
 import { MeshError } from '../../../../wire/errors.ts'
-import type { StreamOutline } from '../../../../wire/model/stream.ts'
+import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
@@ -105,7 +105,7 @@ async function streamNamed(
   context: RequestContext,
   topic: string,
   create: CreateTopic | undefined,
-): Promise<StreamOutline> {
+): Promise<StreamMetadata> {
   const { replica } = context.host
   const name = permittedName(context, topic, Code.invalidTopic)
   await context.catchUp().catch((error: unknown) => {
@@ -133,7 +133,7 @@ function clusterOf({ host }: RequestContext, brokers: readonly Broker[]) {
  * Every node is a replica of every partition. A node that is down stays a replica, so monitoring sees it out of sync.
  */
 function partitionsOf(
-  { name, partitions }: StreamOutline,
+  { name, partitions }: StreamMetadata,
   brokers: readonly Broker[],
   replicas: readonly ReplicaNode[],
 ) {
@@ -151,7 +151,7 @@ function partitionsOf(
   })
 }
 
-function topicOperations({ may }: RequestContext, { name }: StreamOutline): number {
+function topicOperations({ may }: RequestContext, { name }: StreamMetadata): number {
   const { read, write, create, alter, describe, configs, alterConfigs } = Operation
   const more = [...(may('publish', name) ? [write] : []), ...(may('manage') ? [Operation.delete] : [])]
   return bitsOf([read, create, alter, describe, configs, alterConfigs, ...more])

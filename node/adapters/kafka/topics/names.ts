@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
-import type { StreamOutline } from '../../../../wire/model/stream.ts'
+import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
@@ -23,7 +23,7 @@ export function topicOf(stream: string): string | undefined {
   return streamNameOf(topic) === stream ? topic : undefined
 }
 
-export function topicIdOf({ host }: RequestContext, { id }: StreamOutline): string {
+export function topicIdOf({ host }: RequestContext, { id }: StreamMetadata): string {
   return createHash('sha1').update(host.cluster.id).digest('hex').slice(0, 16) + id.toString(16).padStart(16, '0')
 }
 
@@ -43,7 +43,7 @@ export function permittedName(
 }
 
 /** Returns the stream, if the replica has it with this partition and the user may use it. */
-export function knownStream(context: RequestContext, topic: string, partition = 0): StreamOutline | undefined {
+export function knownStream(context: RequestContext, topic: string, partition = 0): StreamMetadata | undefined {
   const stream = context.host.replica.streamOutline(permittedName(context, topic))
   return stream !== undefined && partition >= 0 && partition < stream.partitions ? stream : undefined
 }
@@ -52,7 +52,7 @@ export function knownStream(context: RequestContext, topic: string, partition = 
  * Returns the topic's stream, and catches up with the leader before it reports a missing one. Rejects with KafkaError
  * if there is no such partition, or with MeshError if the node cannot find out.
  */
-export async function findStream(context: RequestContext, topic: string, partition = 0): Promise<StreamOutline> {
+export async function findStream(context: RequestContext, topic: string, partition = 0): Promise<StreamMetadata> {
   if (knownStream(context, topic, partition) === undefined) await context.catchUp()
   const stream = knownStream(context, topic, partition)
   if (stream !== undefined) return stream
@@ -61,7 +61,7 @@ export async function findStream(context: RequestContext, topic: string, partiti
 }
 
 /** The topics that the user may use, sorted. */
-export function visibleTopics({ host, may }: RequestContext): (readonly [topic: string, stream: StreamOutline])[] {
+export function visibleTopics({ host, may }: RequestContext): (readonly [topic: string, stream: StreamMetadata])[] {
   const topics = host.replica.streamOutlines().flatMap((stream) => {
     const topic = topicOf(stream.name)
     return topic !== undefined && may('queues', stream.name) ? [[topic, stream] as const] : []
@@ -72,8 +72,8 @@ export function visibleTopics({ host, may }: RequestContext): (readonly [topic: 
 /**
  * Returns a function that finds a topic by its id, among those that the user may use. Its first call builds the index.
  */
-export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamOutline]> {
-  let byId: Map<string, readonly [string, StreamOutline]> | undefined
+export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamMetadata]> {
+  let byId: Map<string, readonly [string, StreamMetadata]> | undefined
   return async (id) => {
     await context.catchUp()
     byId ??= new Map(visibleTopics(context).map((each) => [topicIdOf(context, each[1]), each]))

@@ -4,7 +4,7 @@
  * meshmq are stored and returned.
  */
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
-import type { RetentionLimits, StreamOutline } from '../../../../wire/model/stream.ts'
+import type { RetentionLimits, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
 
 export const ConfigType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
@@ -136,7 +136,7 @@ export function defaultsOf(configs: Configs): ProtocolDefaults {
 }
 
 /** Returns a topic's configs: those that were set, corrected to match the stream's actual retention and compaction. */
-export function configsOf(stream: StreamOutline): Configs {
+export function configsOf(stream: StreamMetadata): Configs {
   const configs = { ...storedConfigs(stream.config) }
   const isCompacted = stream.isCompacted || stream.isStore
   const { ageMs, bytes } = stream.retention

@@ -22,7 +22,7 @@ import type { JobOutcome } from './waits.ts'
 /** A list ends when its values have this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
 
-type Jobs = Pick<Machine, 'jobs' | 'queueSummary'>
+type Jobs = Pick<Machine, 'queues'>
 
 export class JobReads {
   readonly #machine: Jobs
@@ -54,9 +54,9 @@ export class JobReads {
   }
 
   #jobsOf(name: string): QueueJobs {
-    const jobs = this.#machine.jobs(name)
+    const jobs = this.#machine.queues.jobs(name)
     if (jobs !== undefined) return jobs
-    if (this.#machine.queueSummary(name) === undefined) {
+    if (this.#machine.queues.get(name) === undefined) {
       throw new MeshError('NotFound', queueNameProblem(name) ?? `there is no queue '${name}'`)
     }
     throw new MeshError('Precondition', `the queue '${name}' keeps no results: declare it with the setting results`)

@@ -35,7 +35,7 @@ export async function* searchJobs(
     }
   }
   yield* searchQueue(source, queue, jobs)
-  const finding = jobs.some(isSought) ? source.machine.jobs(queue)?.sources() : undefined
+  const finding = jobs.some(isSought) ? source.machine.queues.jobs(queue)?.sources() : undefined
   for (const name of finding ? await runInSlices(source.clock, finding) : []) yield* searchQueue(source, name, jobs)
 }
 
@@ -53,10 +53,10 @@ async function verifyPlaces(
     if (!positions.has(index)) positions.set(index, [])
     positions.get(index)!.push(position)
   }
-  const locating = machine.locate(queue, positions)
+  const locating = machine.queues.locate(queue, positions)
   const keyOf = ({ index, position }: MessageHandle) => `${index} ${position}`
   const present = new Set(locating && (await runInSlices(clock, locating)).map(({ handle }) => keyOf(handle)))
-  const view = machine.unread('group', queue)
+  const view = machine.streamGroups.unread('group', queue)
   for (const job of jobs) {
     const { topic, handle } = job.place!
     const { unread } = handle
@@ -73,7 +73,9 @@ async function* searchQueue(
   jobs: readonly SoughtJob[],
 ): AsyncGenerator<undefined> {
   // A group may read a message from its stream between the first two searches, so its queue is searched again.
-  for (const unread of source.machine.unread('group', name) === undefined ? [false] : [false, true, false]) {
+  for (const unread of source.machine.streamGroups.unread('group', name) === undefined
+    ? [false]
+    : [false, true, false]) {
     const sought = jobs.filter(isSought)
     for (let at = 0; at < sought.length; at += limits.namedMessagesMax) {
       const batch = sought.slice(at, at + limits.namedMessagesMax).filter(isSought)

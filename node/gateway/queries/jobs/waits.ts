@@ -85,7 +85,7 @@ export class JobWaits {
     const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
     const { machine, clock } = this.#source
-    const jobs = machine.jobs(name)
+    const jobs = machine.queues.jobs(name)
     const known = this.#watches.get(watchKey(name, id))
     const outcome =
       jobs?.result(id) ?? this.#expected.get(query)?.outcome ?? (isRepeated === true ? known?.outcome : undefined)
@@ -106,7 +106,7 @@ export class JobWaits {
   wake(queue: string, { session, sequence, result }: Extract<Effect, { type: 'resultStored' }>): void {
     const watch = this.#watches.size === 0 ? undefined : this.#watches.get(watchKey(queue, { session, sequence }))
     if (watch === undefined) return
-    finish(watch, result ? { session, sequence, ...result } : this.#source.machine.jobs(queue)?.result(watch.id))
+    finish(watch, result ? { session, sequence, ...result } : this.#source.machine.queues.jobs(queue)?.result(watch.id))
   }
 
   /** Ends all waits. */

@@ -16,9 +16,11 @@ type SeesQueue = (queue: string) => boolean
 export function withStreams(machine: Machine, found: FoundMessage, seesQueue: SeesQueue): FoundMessage {
   const { rest, isKnown, copies, published } = found
   if (rest !== undefined || isKnown === false) return found
-  const bound = new Set(published && machine.destinations(published.topic)?.streams?.map(({ stream }) => stream))
+  const bound = new Set(
+    published && machine.routing.destinations(published.topic)?.streams?.map(({ stream }) => stream),
+  )
   const holders = new Set(copies.flatMap((copy) => [copy, ...copy.deaths].map(({ queue }) => queue)))
-  const groups = machine.groupNames().filter(({ queue, stream }) => {
+  const groups = machine.streamGroups.names().filter(({ queue, stream }) => {
     return (copies.length === 0 || bound.has(stream) || holders.has(queue)) && seesQueue(queue)
   })
   return groups.length === 0 ? found : { ...found, streams: [...new Set(groups.map(({ stream }) => stream))] }
@@ -30,8 +32,11 @@ export async function findUnread(
   seesQueue: SeesQueue,
 ): Promise<FoundMessage> {
   const { machine } = source
-  if (!machine.groupNames().some(({ queue, stream }) => stream === name && seesQueue(queue))) return { copies: [] }
-  const { messages, ...rest } = await locateUnread(source, machine.unread('stream', name)!, [message!], { after })
+  if (!machine.streamGroups.names().some(({ queue, stream }) => stream === name && seesQueue(queue)))
+    return { copies: [] }
+  const { messages, ...rest } = await locateUnread(source, machine.streamGroups.unread('stream', name)!, [message!], {
+    after,
+  })
   const visible = messages.filter(({ queue }) => seesQueue(queue))
   const copies = visible.map(({ queue, untilMs, deaths = [] }): FoundCopy => {
     const copy = { queue, attempt: 1, isDead: false, deaths }

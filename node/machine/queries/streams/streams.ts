@@ -7,7 +7,7 @@ import {
   type RetentionLimits,
   type StreamCursor,
   type StreamInfo,
-  type StreamOutline,
+  type StreamMetadata,
 } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
@@ -33,7 +33,7 @@ export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
   }))
 }
 
-export function outlineOf(stream: Stream): StreamOutline {
+export function metadataOf(stream: Stream): StreamMetadata {
   const { name, id, partitions, retention, kind, config, defaults, bindings } = stream
   const lacksBinding = defaults?.names.includes('binding') === true && !bindings.has(name)
   const isStore = kind === 'store'

@@ -109,7 +109,7 @@ describe('committed offsets', () => {
     world.advance(7 * DAY_MS - 1)
     expect(committed()).toBe(5)
     world.advance(1)
-    expect(world.machine.consumerGroup('g')).toBeUndefined()
+    expect(world.machine.consumerGroups.get('g')).toBeUndefined()
   })
 
   it('keep their retention when a commit of other offsets has a shorter one', () => {
@@ -119,7 +119,7 @@ describe('committed offsets', () => {
     for (const retentionMs of [500, undefined]) commit('', -1, 0, { offsets, retentionMs })
     commit('', -1, 0, { group: 'brief', offsets, retentionMs: 500 })
     world.advance(500)
-    expect(world.machine.consumerGroup('brief')).toBeUndefined()
+    expect(world.machine.consumerGroups.get('brief')).toBeUndefined()
     world.advance(8 * DAY_MS)
     expect(committed()).toBe(5)
   })

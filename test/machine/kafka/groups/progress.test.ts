@@ -26,7 +26,7 @@ function stream(version?: number) {
       const offsets = [{ stream: 's', partition, offset, metadata: '' }]
       client.control({ type: 'commitOffsets', group: 'a', member: '', generation: -1, offsets })
     },
-    stats: () => [...world.machine.consumerGroupStats()].flat(),
+    stats: () => [...world.machine.consumerGroups.stats()].flat(),
   }
 }
 
@@ -96,7 +96,7 @@ it('the statistics skip a group whose stream was deleted between two of their st
   const offsets = [{ stream: 's', partition: 0, offset: 0, metadata: '' }]
   for (const group of 'ab') client.control({ type: 'commitOffsets', group, member: '', generation: -1, offsets })
   const rows: string[] = []
-  for (const stats of world.machine.consumerGroupStats()) {
+  for (const stats of world.machine.consumerGroups.stats()) {
     rows.push(...stats.map(({ group }) => group))
     client.control({ type: 'deleteStream', stream: 's' })
   }

@@ -20,11 +20,11 @@ describe('a batch', () => {
     const { sequence } = client
     const long = { ...frameOf(limits.frameMessagesMax + 1), sequence, kind: 'refused' as const }
     for (const frame of [{ ...frameOf(2), sequence }, long]) expect(codeOf(world.apply(frame))).toBe('Protocol')
-    expect([ready('q'), world.machine.session(client.session)!.lastSequence]).toEqual([[0], sequence - 1])
+    expect([ready('q'), world.machine.sessions.get(client.session)!.lastSequence]).toEqual([[0], sequence - 1])
     client.sequence = sequence
     expect(codeOf(client.control({ type: 'initProducer' }))).toBe('Validation')
     world.node({ type: 'advertise', protocol: 'kafka', address: 'h:1', node: 'n1', bootId: 1 })
-    expect(world.machine.endpoints('kafka')).toEqual([])
+    expect(world.machine.sessions.endpoints('kafka')).toEqual([])
   })
 
   it('is rejected as a whole if it is malformed, or its partition does not exist', () => {
@@ -46,7 +46,9 @@ describe('a batch', () => {
   it('with more messages than a frame is stored in runs that fit into feeds', () => {
     const { world, send } = producerScene({}, new World())
     send(limits.frameMessagesMax + 5)
-    const { runs } = world.machine.partition('s', 0)!.plan(0, limits.frameMessagesMax + 5, Infinity, Infinity, false)
+    const { runs } = world.machine.streams
+      .partition('s', 0)!
+      .plan(0, limits.frameMessagesMax + 5, Infinity, Infinity, false)
     expect(runs.map(({ count }) => count)).toEqual([limits.frameMessagesMax, 5])
   })
 
@@ -65,9 +67,9 @@ describe('a batch', () => {
       world.applyBytes(entryOf(world.timeMs, [encodeFrame(frame)], wallMs, wallMs))
     }
     world.apply(frameOf(1, { timestampMs: 0 }))
-    expect(restoredFrom(world.machine.checkpoint().chunks()).partition('s', 0)!.latestTimestamp().next().value).toBe(
-      0.1,
-    )
+    expect(
+      restoredFrom(world.machine.checkpoint().chunks()).streams.partition('s', 0)!.latestTimestamp().next().value,
+    ).toBe(0.1)
   })
 })
 
@@ -92,7 +94,7 @@ describe('an idempotent producer', () => {
       return offsetOf(machine.apply(machine.appliedIndex + 1, 1, entryOf(world.timeMs, [frame])))
     }
     expect([5, 1, 0].map(repeat)).toEqual([8, 4, 'OutOfSequence'])
-    expect(machine.partition('s', 0)!.offsets.next).toBe(9)
+    expect(machine.streams.partition('s', 0)!.offsets.next).toBe(9)
   })
 
   it('is forgotten after a day without a batch, and may then continue anywhere', () => {
@@ -176,7 +178,7 @@ describe('a transaction', () => {
     declare('s')
     end(true)
     world.finish()
-    expect([ready('q'), world.machine.consumerGroup('g')]).toEqual([[2], undefined])
+    expect([ready('q'), world.machine.consumerGroups.get('g')]).toEqual([[2], undefined])
   })
 
   it('keeps a compacted stream from counting as empty', () => {
@@ -206,7 +208,7 @@ describe('a transaction', () => {
     const add = { type: 'addToTransaction', ...producer.named, partitions: [['s', 0]] } as const
     const ends = [again.control(add), again.control({ type: 'endTransaction', ...producer.named, commit: true })]
     expect(ends.map(codeOf)).toEqual(['UnknownProducer', 'UnknownProducer'])
-    expect([read(), offsets(), world.machine.queueStats('q')!.ready]).toMatchObject([[], { stable: 3, next: 3 }, 0])
+    expect([read(), offsets(), world.machine.queues.stats('q')!.ready]).toMatchObject([[], { stable: 3, next: 3 }, 0])
   })
 
   it('cannot write to a store', () => {
@@ -286,7 +288,7 @@ describe('a user', () => {
     }
     expect(['g', 'h', 'h', 'i'].map((group) => commit(a, group))).toEqual(['ok', 'ok', 'ok', 'LimitExceeded'])
     expect([commit(b, 'j'), a.end(true), b.end(true), b.end(false)]).toEqual(['ok', 'ok', 'LimitExceeded', 'ok'])
-    expect([...'ghij'].filter((name) => world.machine.consumerGroup(name))).toEqual(['g', 'h'])
+    expect([...'ghij'].filter((name) => world.machine.consumerGroups.get(name))).toEqual(['g', 'h'])
   })
 
   it.each([
@@ -311,7 +313,7 @@ it('A node keeps its number, and its endpoint counts only while that boot runs',
     world.node({ type: 'advertise', protocol: 'kafka', node, bootId, address })
   }
   const listed = () =>
-    world.machine
+    world.machine.sessions
       .endpoints('kafka')
       .filter(({ isRunning }) => isRunning)
       .map(({ number, address }) => `${number} ${address}`)

@@ -105,8 +105,12 @@ export class ProducersBesideModel {
   /** Does what the leader does for groups whose cursors are in segments, one run at a time. */
   #feed(): void {
     const { world } = this.#scene
-    for (const queue of world.machine.groupIds()) {
-      for (let plan = world.machine.planFeed(queue); plan !== undefined; plan = world.machine.planFeed(queue)) {
+    for (const queue of world.machine.streamGroups.ids()) {
+      for (
+        let plan = world.machine.streamGroups.planFeed(queue);
+        plan !== undefined;
+        plan = world.machine.streamGroups.planFeed(queue)
+      ) {
         const { revision, partition, from, offset, skipped } = plan
         const run = this.#sealed.get(`${partition} ${offset}`)!
         const next = run.offset + run.count
@@ -162,11 +166,11 @@ export class ProducersBesideModel {
     const { machine } = this.#scene.world
     const { streams, routed, offsets } = this.#model
     for (const [name, { partitions, isCompacted, config }] of streams) {
-      expectFields(machine.streamOutline(name)!, { partitions: partitions.length, isCompacted, config })
+      expectFields(machine.streams.metadata(name)!, { partitions: partitions.length, isCompacted, config })
       const read = this.#read(name)
       for (const [number, partition] of partitions.entries()) {
         const { first, messages } = partition
-        expectFields(machine.partition(name, number)!.offsets, {
+        expectFields(machine.streams.partition(name, number)!.offsets, {
           first,
           stable: stableOf(partition),
           next: messages.length,
@@ -186,12 +190,12 @@ export class ProducersBesideModel {
     const { machine } = this.#scene.world
     const confirmed = partition.messages.slice(partition.first).filter(({ state }) => state === 'committed')
     const after = (messages: Message[]) => (messages.at(-1)?.offset ?? partition.first - 1) + 1
-    expectFields(endsOf(machine.stream('p')!.partitions[number]!), {
+    expectFields(endsOf(machine.streams.info('p')!.partitions[number]!), {
       readableEnd: after(readable(partition)),
       confirmedEnd: Math.max(stableOf(partition), after(confirmed)),
     })
     for (const queue of ['p.early', 'p.late']) {
-      const { offsets, unread } = machine.queueStats(queue)!.group!
+      const { offsets, unread } = machine.queues.stats(queue)!.group!
       expectEqual(unread![number], confirmed.filter(({ offset }) => offset >= offsets[number]!).length)
     }
   }

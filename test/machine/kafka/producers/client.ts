@@ -132,7 +132,7 @@ export class ProducerClient {
   #command(): ControlCommand {
     const random = this.#random
     const stream = random.pick(this.#streams)
-    if (this.#changesStreams && this.#machine.streamOutline(stream) === undefined) {
+    if (this.#changesStreams && this.#machine.streams.metadata(stream) === undefined) {
       const settings = { compacted: random.chance(0.5), partitions: random.oneOf(1, 2), segmentBytes: 16_384 }
       return { type: 'declareStream', stream, retention: {}, bind: [stream], ...settings }
     }
@@ -145,8 +145,8 @@ export class ProducerClient {
 
   #rows(stream: string): Rows {
     const random = this.#random
-    const outline = this.#machine.streamOutline(stream)!
-    const groups = ['g', ...[...this.#machine.consumerGroups()].map(({ name }) => name)]
+    const outline = this.#machine.streams.metadata(stream)!
+    const groups = ['g', ...[...this.#machine.consumerGroups.all()].map(({ name }) => name)]
     const named = (known = this.#known(({ name }) => name !== '', 1)!): NamedProducer => ({
       name: known.name,
       producer: known.producer + Number(random.chance(0.02)),
@@ -187,7 +187,7 @@ export class ProducerClient {
       growStream: () => ({ stream, partitions: random.oneOf(2, 3), validateOnly: random.maybe(0.15, true, false) }),
       trimStream: () => {
         const partition = random.below(2)
-        const next = this.#machine.partition(stream, partition)?.offsets.next ?? 0
+        const next = this.#machine.streams.partition(stream, partition)?.offsets.next ?? 0
         return { stream, partition, offset: random.maybe(0.85, random.below(next + 2)) }
       },
     }
@@ -200,7 +200,7 @@ export class ProducerClient {
   /** Mostly one that exists. */
   #partition(): [stream: string, partition: number] {
     const stream = this.#random.pick(this.#streams)
-    const partitions = this.#machine.streamOutline(stream)?.partitions ?? 1
+    const partitions = this.#machine.streams.metadata(stream)?.partitions ?? 1
     return [stream, this.#random.chance(0.03) ? partitions : this.#random.below(partitions)]
   }
 }

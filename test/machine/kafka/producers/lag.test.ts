@@ -43,12 +43,13 @@ it('Removed markers and aborted messages are not missed by a group or a reader',
   producer.end(false)
   client.control({ type: 'trimStream', stream: 's', partition: 0 })
   send(1)
-  const missed = () => world.machine.queueStats(queue)!.group!.missed
+  const missed = () => world.machine.queues.stats(queue)!.group!.missed
   expect(missed()).toBe(1)
   client.consume(queue)
   expect(missed()).toBe(1)
-  const { identity } = world.machine.stream('s')!
-  const planFrom = (offset: number) => world.machine.planRead('s', { identity, offsets: [offset], waitMs: 0 }, 9, 9)!
+  const { identity } = world.machine.streams.info('s')!
+  const planFrom = (offset: number) =>
+    world.machine.streams.planRead('s', { identity, offsets: [offset], waitMs: 0 }, 9, 9)!
   expect([planFrom(0).gap, planFrom(1).runs]).toMatchObject([[0, 0, 4], [{ offset: 4 }]])
 })
 

@@ -69,7 +69,7 @@ it('A large commit reaches its queues over several entries, and no later batch o
 
 it('A large commit compacts its partition over several entries, and its rows cost routing work', () => {
   const { world, transactional, runTimers } = producerScene({ compacted: true }, new World())
-  const values = () => world.machine.stream('s')!.partitions[0]!.count
+  const values = () => world.machine.streams.info('s')!.partitions[0]!.count
   const producer = transactional()
   producer.send(keys(20_000))
   expect(world.machine.lastWork!.routing).toBeGreaterThanOrEqual(20_000)

@@ -80,7 +80,7 @@ export function producerScene(declaration: Declaration = {}, given?: World, vers
         end: (commit: boolean) => codeOf(from.control({ type: 'endTransaction', ...named, commit })),
       }
     },
-    offsets: (stream = 's') => world.machine.partition(stream, 0)!.offsets,
+    offsets: (stream = 's') => world.machine.streams.partition(stream, 0)!.offsets,
     /** The offsets that a reader of committed messages gets. */
     read: (stream = 's') => readPartition(world.machine, stream, 0).map(([offset]) => offset),
   }

@@ -1,11 +1,11 @@
-/** The summary of a queue, for listings of all queues. */
+/** A view of one queue, for listings of all queues. */
 import type { MessageRun } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 import { oldestMsOf, readyIn } from './groups.ts'
 import { countPresent } from './stats.ts'
 
 /** A live view of a queue's statistics, so a listing of many queues computes only the values that it needs. */
-export class QueueSummary {
+export class QueueView {
   readonly #queue: Queue
 
   constructor(queue: Queue) {

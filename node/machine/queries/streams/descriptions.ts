@@ -1,12 +1,12 @@
 /** Describes streams for AMQP clients, for RabbitMQ's management API, and for exported definitions. */
 import type { DefinedStream } from '../../../../wire/frames/session.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { messageCount, type StreamBrief } from '../../../../wire/model/stream.ts'
+import { messageCount, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { boundTo } from '../exchanges.ts'
 import { limitsOf, partitionStatsOf } from './streams.ts'
 
-export function streamBriefOf(stream: Stream): StreamBrief {
+export function streamCountsOf(stream: Stream): StreamCounts {
   const { name, retention, amqp, partitions, delayed } = stream
   return {
     name,
@@ -22,7 +22,7 @@ export function streamBriefOf(stream: Stream): StreamBrief {
 export function definedStreams(state: State): DefinedStream[] {
   return [...state.streams.keys()].sort().map((name) => {
     const stream = state.streams.get(name)!
-    const { retention, amqp } = streamBriefOf(stream)
+    const { retention, amqp } = streamCountsOf(stream)
     const sources = boundTo(state, stream)
     return {
       stream: name,

@@ -1,0 +1,111 @@
+/** Read-only access to the queues and their messages. A query about a queue that does not exist returns undefined. */
+import type { DeadLetterCount } from '../backlog/dead-letter-lists.ts'
+import { keepsDeadLetters } from '../commands/permissions.ts'
+import { consumersOf } from '../queries/consumers.ts'
+import { messagesWithDedupId } from '../queries/dedup-id.ts'
+import { findCopies, findFedEntries } from '../queries/find.ts'
+import { holdingsOf } from '../queries/in-flight.ts'
+import { QueueJobs } from '../queries/jobs.ts'
+import { listCopies } from '../queries/list.ts'
+import { type DeadLetterFilter, peek } from '../queries/peek.ts'
+import { QueueView } from '../queries/queue-view.ts'
+import { entriesOf, locateCopies } from '../queries/queued-messages.ts'
+import { queueInfoOf, statsOf, statsWithoutBindingsOf } from '../queries/stats.ts'
+import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import { type Queue, type State, settingOf } from '../state/state.ts'
+import { View } from './view.ts'
+
+export class QueuesView extends View {
+  readonly get = this.#byName((_, queue) => new QueueView(queue))
+  readonly info = this.#byName(queueInfoOf)
+  readonly stats = this.#byName(statsOf)
+  readonly statsWithoutBindings = this.#byName(statsWithoutBindingsOf)
+  readonly consumers = this.#byName(consumersOf)
+  /** The session that the queue is exclusive to. */
+  readonly ownerOf = this.#byName((_, queue) => queue.owner?.id)
+  /** A live view of the queue's jobs. Undefined unless the queue has the setting `results`. */
+  readonly jobs = this.#byName((state, queue) => settingOf(state, queue, 'results') && new QueueJobs(state, queue))
+  readonly peek = this.#byName((_, queue, most: number, filter?: DeadLetterFilter) => peek(queue, most, filter))
+  readonly inFlight = this.#byName(holdingsOf)
+  readonly list = this.#byName(listCopies)
+  readonly locate = this.#byName(locateCopies)
+  readonly entriesOf = this.#byName(entriesOf)
+  readonly withDedupId = this.#byName(messagesWithDedupId)
+  readonly find = this.query(findCopies)
+  readonly fedEntries = this.query(findFedEntries)
+  readonly keepsDeadLetters = this.query(keepsDeadLetters)
+  readonly mayHaveDeadLettersOf = this.query(mayHaveDeadLettersOf)
+  /** Settings of queues that an operator has set, in the order in which they were set. */
+  readonly overrides = this.query((state) => [...state.overrides])
+  /** The names of all queues, sorted. */
+  readonly names = this.query((state) => [...state.queues.keys()].sort())
+
+  get count(): number {
+    return this.state.queues.size
+  }
+
+  /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
+  get resultTotals(): { readonly count: number; readonly bytes: number } {
+    const { count, bytes } = this.state.results
+    return { count, bytes }
+  }
+
+  /** All queues, in the order in which they were made. Queues may come and go while they are listed. */
+  *all(): IterableIterator<QueueView> {
+    for (const queue of this.state.queues.values()) yield new QueueView(queue)
+  }
+
+  /** Whether a queue or a stream has this name. */
+  kindOf(name: string): 'queue' | 'stream' | undefined {
+    if (this.state.queues.has(name)) return 'queue'
+    return this.state.streams.has(name) ? 'stream' : undefined
+  }
+
+  /** The name of the consumer's queue. Undefined if the consumer has ended. */
+  queueOf(consumer: number): string | undefined {
+    return this.state.consumers.get(consumer)?.queue.name
+  }
+
+  /** Whether the consumer's queue has the setting `results`. */
+  keepsResults(consumer: number): boolean {
+    const queue = this.state.consumers.get(consumer)?.queue
+    return queue !== undefined && settingOf(this.state, queue, 'results') !== undefined
+  }
+
+  /** Whether the queue is bound to a pattern that matches the topic. */
+  isBound(name: string, topic: string): boolean {
+    const queue = this.state.queues.get(name)
+    return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
+  }
+
+  /** The number of receives and blocked pops that wait for messages of the queue, or hold some. */
+  receivesOf(name: string): number {
+    return (this.state.queues.get(name)?.receives ?? 0) + this.state.blockedPops.countOn(name)
+  }
+
+  /** The number of ready dead letters in the queue, by origin and reason. */
+  deadLetters(name: string): readonly DeadLetterCount[] {
+    return this.state.queues.get(name)?.backlog.deadLetters?.counts() ?? []
+  }
+
+  /** The queues whose `deadLetter` names this one. */
+  deadLetterSources(name: string): string[] {
+    const { state } = this
+    // An operator's pattern can match any queue.
+    const candidates = state.overrides.namesDeadLetterQueue(name)
+      ? state.queues.values()
+      : state.deadLetterSources.get(name)
+    const sources = [...(candidates ?? [])].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
+    return sources.map((queue) => queue.name)
+  }
+
+  /** Makes a query that takes the name of a queue from a function of that queue. */
+  #byName<Args extends unknown[], Result>(
+    read: (state: State, queue: Queue, ...args: Args) => Result,
+  ): (name: string, ...args: Args) => Result | undefined {
+    return (name, ...args) => {
+      const queue = this.state.queues.get(name)
+      return queue && read(this.state, queue, ...args)
+    }
+  }
+}

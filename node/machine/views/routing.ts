@@ -1,0 +1,46 @@
+/** Read-only access to exchanges, their bindings, and virtual hosts. */
+import type { ExchangeInfo } from '../../../wire/frames/session.ts'
+import { exchangeRows, exchangeState, infoOf } from '../queries/exchanges.ts'
+import { destinationsOf } from '../queries/explain-route.ts'
+import { contentsOf, virtualHostRows } from '../queries/virtual-hosts.ts'
+import { route } from '../routing/route.ts'
+import { isStored } from '../routing/streams.ts'
+import { View } from './view.ts'
+
+export class RoutingView extends View {
+  readonly destinations = this.query(destinationsOf)
+  readonly exchange = this.query(exchangeState)
+  readonly exchanges = this.query(exchangeRows)
+  readonly exchangeProtocol = this.query(({ exchanges }, name: string) => exchanges.get(name)?.protocol)
+  /** The bindings that lead from the exchange. It is the same array until the bindings change. */
+  readonly bindingsFrom = this.query(({ exchanges }, name: string) => exchanges.get(name)?.listed)
+  readonly declaredExchanges = this.query(({ exchanges }): Iterable<{ readonly name: string }> => exchanges.declared)
+  /** Whether some message to the exchange may reach one that reads headers. */
+  readonly mayReachHeaders = this.query(({ exchanges }, name: string) => exchanges.mayReachHeaders(name))
+  /** Whether any exchange hashes the header of this name. */
+  readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
+  /** The virtual hosts other than `/`, in the order of their names. */
+  readonly virtualHosts = this.query(virtualHostRows)
+  readonly virtualHostContents = this.query(contentsOf)
+
+  get exchangeCount(): number {
+    return this.state.exchanges.size
+  }
+
+  /** The prefixes of the virtual hosts other than `/`. */
+  get prefixes(): ReadonlySet<string> {
+    return this.state.exchanges.virtualHosts
+  }
+
+  /** The settings of the exchange, in constant time. */
+  exchangeSettings(name: string): ExchangeInfo | undefined {
+    const exchange = this.state.exchanges.get(name)
+    return exchange && infoOf(exchange)
+  }
+
+  /** Whether a message to this destination reaches a queue or a stream. */
+  isRouted(destination: string): boolean {
+    const routed = route(this.state, destination)
+    return !('code' in routed) && isStored(routed)
+  }
+}

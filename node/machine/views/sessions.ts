@@ -1,0 +1,72 @@
+/** Read-only access to the sessions, the nodes that they are attached to, and the users. */
+import type { Endpoint } from '../../../wire/model/endpoint.ts'
+import type { Boot } from '../entry/node-command.ts'
+import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
+import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
+import type { Attachment } from '../state/effect.ts'
+import { usageOf } from '../state/quotas.ts'
+import { currentAttachment } from '../state/state.ts'
+import { View } from './view.ts'
+
+export class SessionsView extends View {
+  /** The responders to a topic, in the order of their ids. The array is the same object until any listener changes. */
+  readonly listeners = this.query(listenersOf)
+  /** The sessions that respond to requests on a topic but have no connection at the moment. */
+  readonly detachedListeners = this.query(detachedListenersOf)
+
+  get(id: number): SessionInfo | undefined {
+    const session = this.state.sessions.get(id)
+    return session && sessionInfoOf(session)
+  }
+
+  /**
+   * The sessions that are attached to the node's latest boot. There are none if `bootId` is given and is not the
+   * latest.
+   */
+  *attachedTo(node: string, bootId?: number): IterableIterator<SessionInfo> {
+    const boot = this.state.boots.get(node)
+    if (boot === undefined || (bootId !== undefined && bootId !== boot.bootId)) return
+    for (const session of boot.sessions) if (currentAttachment(session) !== undefined) yield sessionInfoOf(session)
+  }
+
+  /** The attachments of the sessions whose clients run in the process of this node. */
+  *localAttachments(node: string): IterableIterator<Attachment> {
+    for (const session of this.state.boots.get(node)?.sessions ?? []) {
+      const to = currentAttachment(session)
+      if (session.isLocal && to !== undefined) yield to
+    }
+  }
+
+  /** The latest boot of each node. `lost`: the leader lost contact with it, and no session was attached to it since. */
+  *boots(): IterableIterator<Boot & { readonly lost: boolean }> {
+    for (const { node, bootId, lost } of this.state.boots.values()) yield { node, bootId, lost }
+  }
+
+  /**
+   * The endpoints of a protocol, in the order in which they were first advertised. `isRunning` reflects what the leader
+   * knows.
+   */
+  endpoints(protocol: string): Endpoint[] {
+    const { endpoints, boots } = this.state
+    return [...endpoints]
+      .filter((each) => each.protocol === protocol)
+      .map((each) => {
+        const boot = boots.get(each.node)
+        return { ...each, isRunning: each.address !== '' && boot?.bootId === each.bootId && !boot.lost }
+      })
+  }
+}
+
+export class UsersView extends View {
+  readonly get = this.query(({ users }, name: string) => users.get(name))
+  /** All users, in the order in which they were made. */
+  readonly all = this.query(({ users }) => [...users])
+  readonly withToken = this.query(({ users }, digest: string) => users.withToken(digest))
+  readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
+  /** A user's current usage of each quota. */
+  readonly usage = this.query(usageOf)
+
+  get count(): number {
+    return this.state.users.size
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Read-only access to the streams and to the groups that read them. A query about a stream that does not exist returns
+ * undefined.
+ */
+
+import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
+import type { GroupStats, StreamCounts, StreamCursor } from '../../../wire/model/stream.ts'
+import { lastOffsetOf } from '../delivery/key-writes.ts'
+import { consumerGroupStats } from '../queries/consumer-groups.ts'
+import { planCopies } from '../queries/dead-letter-copies.ts'
+import { groupStatsOf, planFeed } from '../queries/groups.ts'
+import { PartitionView } from '../queries/partitions.ts'
+import { unreadViewOf } from '../queries/queued-messages.ts'
+import { extraCopyBytes } from '../queries/streams/copies.ts'
+import { streamCountsOf } from '../queries/streams/descriptions.ts'
+import { compactedOffsetsAtTime, placeOf, planCompactedRead, storeViewOf } from '../queries/streams/keys.ts'
+import { identityOf, metadataOf, planRead, streamInfoOf } from '../queries/streams/streams.ts'
+import type { State, Stream } from '../state/state.ts'
+import type { StreamTotals } from '../stream/totals.ts'
+import { View } from './view.ts'
+
+export class StreamsView extends View {
+  readonly info = this.#byName(streamInfoOf)
+  readonly counts = this.#byName(streamCountsOf)
+  readonly metadata = this.#byName(metadataOf)
+  readonly lastOffsetOf = this.#byName(lastOffsetOf)
+  readonly placeOf = this.#byName(placeOf)
+  /** Whether readers pass over this message of the stream's first partition, since it is deleted or aborted. */
+  readonly isSkipped = this.#byName((stream, offset: number) => stream.partitions[0]!.isSkipped(offset))
+  /** A live view of one partition. */
+  readonly partition = this.#byName(
+    (stream, number: number) => stream.partitions[number] && new PartitionView(stream, number),
+  )
+  /** A live view of a key-value store. Undefined unless the stream is a store. */
+  readonly storeOf = this.#byName((stream) => (stream.kind === 'store' ? storeViewOf(stream.latest!) : undefined))
+  /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
+  readonly findTime = this.#byName((stream, wallMs: number) =>
+    stream.latest === undefined
+      ? stream.partitions.map((partition) => partition.findTime(wallMs))
+      : compactedOffsetsAtTime(stream, wallMs),
+  )
+  /** Finds the next messages for a reader. Undefined unless the stream has the identity of the cursor. */
+  readonly planRead = this.#byName((stream, cursor: StreamCursor, bytesMax: number, countMax: number) => {
+    if (identityOf(stream) !== cursor.identity) return undefined
+    return (stream.latest === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
+  })
+  readonly extraCopyBytes = this.query(extraCopyBytes)
+  readonly planCopies = this.query(planCopies)
+  /** All streams, sorted by name. */
+  readonly allInfo = this.query(({ streams }) => [...streams.keys()].sort().map((name) => this.info(name)!))
+  /** All streams, in the order in which they were made. */
+  readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
+  /** The segments of all streams. */
+  readonly segments = this.query(({ streams }) =>
+    [...streams.values()].flatMap(({ partitions }) => partitions.flatMap(({ segments }) => segments)),
+  )
+
+  get count(): number {
+    return this.state.streams.size
+  }
+
+  get totals(): Readonly<StreamTotals> {
+    return this.state.streamTotals
+  }
+
+  /** The dead letters that wait to be copied into streams. */
+  get deadLetters(): Pick<State['streamDeadLetters'], 'count' | 'streamIds' | 'of'> {
+    return this.state.streamDeadLetters
+  }
+
+  /** All streams, in the order in which they were made. Streams may come and go while they are listed. */
+  *allCounts(): IterableIterator<StreamCounts> {
+    for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
+  }
+
+  /** Makes a query that takes the name of a stream from a function of that stream. */
+  #byName<Args extends unknown[], Result>(
+    read: (stream: Stream, ...args: Args) => Result,
+  ): (name: string, ...args: Args) => Result | undefined {
+    return (name, ...args) => {
+      const stream = this.state.streams.get(name)
+      return stream && read(stream, ...args)
+    }
+  }
+}
+
+/** The groups of the SDK. The id of a group is that of its queue. */
+export class StreamGroupsView extends View {
+  readonly ids = this.query(({ groups }) => groups.keys())
+  /** The names of all groups and their streams. */
+  readonly names = this.query(({ groups }) =>
+    Array.from(groups.values(), ({ queue, stream }) => ({ queue: queue.name, stream: stream.name })),
+  )
+  readonly unread = this.query(unreadViewOf)
+  /** Plans the next backfill of the group. Undefined if it needs none now. */
+  readonly planFeed = this.query((state, id: number) => {
+    const group = state.groups.get(id)
+    return group && planFeed(state, group)
+  });
+
+  /** All groups, in the order in which they were made. Groups may come and go while they are listed. */
+  *stats(): IterableIterator<GroupStats & { readonly queue: string }> {
+    for (const group of this.state.groups.values())
+      yield { queue: group.queue.name, ...groupStatsOf(this.state, group) }
+  }
+
+  cursorOf(id: number, partition: number): { readonly revision: number; readonly offset: number } | undefined {
+    const cursor = this.state.groups.get(id)?.cursor
+    return cursor && { revision: cursor.revision, offset: cursor.offsetOf(partition) }
+  }
+}
+
+/** Kafka's groups. `stats` also covers those of Redis. */
+export class ConsumerGroupsView extends View {
+  readonly stats = this.query(consumerGroupStats)
+  /** The machine time of the last heartbeat of the member with this number. Undefined if there is no such member. */
+  readonly memberHeardMs = this.query((state, number: number) => state.consumerGroups.members.get(number)?.heardMs)
+
+  get(name: string): KafkaGroupView | undefined {
+    return this.state.consumerGroups.byName.get(name)
+  }
+
+  /** All groups, in the order in which they were made. */
+  all(): IterableIterator<KafkaGroupView> {
+    return this.state.consumerGroups.byName.values()
+  }
+
+  /** Whether an open Kafka transaction has an offset of the group for this partition. */
+  isCommitting(group: string, stream: string, partition: number): boolean {
+    const id = this.state.streams.get(stream)?.id
+    return id !== undefined && this.state.producers.isCommitting(group, stream, id, partition)
+  }
+}

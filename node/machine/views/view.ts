@@ -1,0 +1,25 @@
+/** The base of the machine's read-only views. */
+import type { State } from '../state/state.ts'
+
+/**
+ * A view always reads the machine's current state, so it stays valid when a checkpoint replaces that state. What its
+ * queries return may be live, and must then not be kept beyond the next entry.
+ */
+export abstract class View {
+  readonly #current: () => State
+
+  constructor(current: () => State) {
+    this.#current = current
+  }
+
+  protected get state(): State {
+    return this.#current()
+  }
+
+  /** Makes a query of this view from a function of the state. */
+  protected query<Args extends unknown[], Result>(
+    read: (state: State, ...args: Args) => Result,
+  ): (...args: Args) => Result {
+    return (...args) => read(this.state, ...args)
+  }
+}
