@@ -93,9 +93,8 @@ export const areas: readonly Area[] = [
     folder: 'node/machine',
     may: ['wire'],
     layers: words(
-      'base entry backlog+sqs/state stream kafka/state redis/state state routing+redis/rules/key-names.ts ' +
-        'delivery+kafka/rules+sqs/rules/receive.ts lifecycle+redis/rules+sqs/rules queries checkpoint ' +
-        'commands+kafka/commands+sqs/commands.ts redis apply+kafka/produce.ts+redis/pipeline.ts .',
+      'base entry backlog stream kafka/state+redis/state+state+routing+delivery+lifecycle+queries+checkpoint+commands+' +
+        'kafka+redis+sqs+protocols.ts apply .',
     ),
     index: 'node/machine/index.ts',
   },

@@ -10,7 +10,6 @@ import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { isRun } from '../base/ranges.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
-import { applyHeartbeats, noteDisruption } from '../kafka/rules/rebalance.ts'
 import {
   type AttachRejection,
   attachSession,
@@ -20,6 +19,7 @@ import {
   openSession,
   startBoot,
 } from '../lifecycle/sessions.ts'
+import { afterNodeDisruption, protocolNodeCommands } from '../protocols.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
 
@@ -34,7 +34,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   nodeStarted,
   advertise,
   nodeLost,
-  membersHeard: applyHeartbeats,
+  ...protocolNodeCommands,
   // Only the timestamp of the command's entry matters, and that has been applied already.
   advance: () => {},
 }
@@ -99,20 +99,20 @@ function detach(context: ApplyContext, fields: Fields): void {
   detachSession(context, session, hasCrashed ? 'nodeLost' : 'socketClosed')
   if (!hasCrashed) return
   endGrace(context.state, session)
-  noteDisruption(context.state)
+  afterNodeDisruption(context.state)
 }
 
 function nodeStarted(context: ApplyContext, fields: Fields): void {
   if (!isBoot(fields)) return
   const { node, bootId } = fields
   if (!startBoot(context, node, bootId)) context.effects.push({ type: 'bootRefused', node, bootId })
-  else noteDisruption(context.state)
+  else afterNodeDisruption(context.state)
 }
 
 function nodeLost(context: ApplyContext, fields: Fields): void {
   if (!isBoot(fields)) return
   loseBoot(context, fields.node, fields.bootId)
-  noteDisruption(context.state)
+  afterNodeDisruption(context.state)
 }
 
 function advertise({ state }: ApplyContext, fields: Fields): void {

@@ -20,28 +20,19 @@ import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
 import { expireResults } from '../delivery/results.ts'
 import { appendDue, applyRetention } from '../delivery/streams.ts'
-import { expireProducers } from '../kafka/rules/idempotence.ts'
-import { checkDeadlines } from '../kafka/rules/rebalance.ts'
-import { raiseEpoch, releaseCommitted } from '../kafka/rules/transactions.ts'
+import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { deleteQueue, isIdleList, isWanted } from '../lifecycle/queues.ts'
+import { recreateList } from '../lifecycle/recreate-list.ts'
 import { closeSession, endGrace, keptUntilMs } from '../lifecycle/sessions.ts'
 import { endRetryDelay } from '../lifecycle/single-messages.ts'
-import { expireKey } from '../redis/commands/deletion.ts'
-import { unblockPop } from '../redis/rules/blocked-pops.ts'
-import { recreateList } from '../redis/rules/recreate-list.ts'
-import type { ApplyContext } from '../state/apply-context.ts'
+import { protocolTimers } from '../protocols.ts'
+import type { ApplyContext, DueOf, TimerRules } from '../state/apply-context.ts'
 import { checkLimiters } from '../state/dispatch-policy.ts'
 import { type Consumer, currentAttachment, type Due, type Queue, type State, settingOf } from '../state/state.ts'
 
-type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }>
-
-/**
- * The handler for each kind of timer, which returns the amount of work that it did. A handler that can continue later
- * stops after `most` units of work.
- */
-const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T>, most: number) => number } = {
+const rules: TimerRules = {
   lease(context, { session }) {
     const untilMs = keptUntilMs(context.state, session)
     if (untilMs <= context.state.timeMs) {
@@ -76,7 +67,6 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
     markDirty(state, queue)
     return checked
   },
-  consumerGroup: (context, { group }) => checkDeadlines(context, group),
   dedup: ({ state }, _due, most) => removeExpiredIds(state, most),
   results: ({ state }, { queue }, most) => expireResults(state, queue, most),
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
@@ -89,15 +79,11 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
     else countUse(state, queue)
     return 1
   },
-  listExpiry: (context, { object }) => expireKey(context, object),
-  streamExpiry: (context, { object }) => expireKey(context, object),
   popTimeout: ({ state }, { session }) => unblockPop(state, session),
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
   streamAge: (context, { stream }, most) =>
     stream.latest === undefined ? applyRetention(context.state, stream) : expireCompacted(context, stream, most),
-  producerExpiry: ({ state }, _due, most) => expireProducers(state, most),
-  transactionTimeout: (context, { producer }) => raiseEpoch(context, producer),
-  committedRelease: (context, _due, most) => releaseCommitted(context, most),
+  ...protocolTimers,
 }
 
 /** Runs the timers that are due by the entry's timestamp. */
@@ -135,8 +121,8 @@ function isWorkShared({ rules }: State): boolean {
   return rules.sharesTimerWork
 }
 
-function run<T extends Due['type']>(context: ApplyContext, due: Due & { readonly type: T }, most: number): number {
-  return rules[due.type](context, due as DueOf<T>, most)
+function run<T extends Due['type']>(context: ApplyContext, due: DueOf<T>, most: number): number {
+  return rules[due.type](context, due, most)
 }
 
 /** Ends the delay of messages whose time has come. */

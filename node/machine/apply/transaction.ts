@@ -25,9 +25,11 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
 import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
-import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
+import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
 import { positionOf } from './receipts.ts'
+
+export { rejectTransaction }
 
 /** A validated message of the transaction. */
 interface Validated {
@@ -87,31 +89,6 @@ function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleIt
   const error =
     rejected !== undefined && rejected > 0 && rejected <= TRANSACTION_ERRORS_MAX ? TRANSACTION_ERRORS_AT + rejected : 0
   return { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0, error }
-}
-
-/**
- * The rejection for a transaction of which some sequences were applied before. A client that sends such a frame has
- * changed its transaction.
- */
-export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
-
-/**
- * Rejects the transaction's messages from number `from` on with a single outcome. Returns the number of the first
- * unprocessed message: `count`, or `from` if the session cannot retain another outcome.
- */
-export function rejectTransaction(
-  context: ApplyContext,
-  session: Session,
-  to: Attachment,
-  from: number,
-  count: number,
-  rejection: Rejection,
-): number {
-  if (from === count || !canRetainOutcome(context.state, session)) return from
-  const sequence = session.lastSequence + 1
-  session.lastSequence += count - from
-  retainOutcome(context, session, to, { sequence, ...rejection })
-  return count
 }
 
 /** Returns why the deliveries cannot be acknowledged together. */

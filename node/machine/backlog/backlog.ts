@@ -9,7 +9,7 @@
  * All methods work on runs of consecutive messages, so a frame costs about as much as a single message.
  *
  * A *suspect* is a possible poison message: consumers have crashed while they held it. A message that was *moved back*
- * has failed repeatedly in SQS receives, which now get other messages first (sqs/rules/receive.ts).
+ * has failed repeatedly in SQS receives, which now get other messages first (delivery/detached.ts).
  *
  * delivery/dispatch.ts chooses the consumer for a message, and delivery/end-delivery.ts handles settlements.
  */
@@ -20,7 +20,6 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import { SqsDeadLetters } from '../sqs/state/dead-letters.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyQueue } from './key-queue.ts'
 import { isBefore } from './key-round-robin.ts'
@@ -32,6 +31,7 @@ import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
+import { SqsDeadLetters } from './sqs-dead-letters.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog extends CapturedUnkeyed {

@@ -17,7 +17,7 @@ export class PriorityLevel {
   readonly #list = new ReadyList()
   /**
    * The lists of dead letters, of messages with a TTL, and of messages that failed repeatedly and were moved to the
-   * back of the queue for SQS receives (`movesBack` in sqs/rules/receive.ts). Undefined if the level never had such a
+   * back of the queue for SQS receives (`movesBack` in delivery/detached.ts). Undefined if the level never had such a
    * message, as in most queues.
    */
   #lists: ReadyLists | undefined

@@ -153,7 +153,7 @@ export const UNORDERED_CONCURRENCY = 1000
 
 /**
  * If an SQS receive asks for at most this many messages, its deliveries are indexed by message, so that a receipt of an
- * earlier delivery can find them (sqs/state/receives.ts).
+ * earlier delivery can find them (state/sqs-receives.ts).
  */
 export const INDEXED_RECEIVE_MAX = 10
 

@@ -1,8 +1,8 @@
-/** The versions, clocks and totals of the machine in a checkpoint, and its deferred work. */
+/** The versions, clocks and totals of the machine in a checkpoint, its deferred work, and the adapters' endpoints. */
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
 import { map } from './capture-steps.ts'
-import { integer, oneOf } from './columns.ts'
+import { integer, oneOf, text } from './columns.ts'
 import { CHECKPOINT_VERSION, type ChunkWriter, ensure, present } from './format.ts'
 import { ListRows, TABLE_WORK } from './rows.ts'
 import { type Sections, table } from './table.ts'
@@ -53,5 +53,10 @@ export const machineSections = {
       const about = kind === 'boot' ? into.boots[subject] : into[`${kind}s`].get(subject)
       into.state.work.push({ type, about: present(about, kind) } as Work)
     },
+  }),
+  endpoints: table({
+    columns: { protocol: text, node: text, address: text, bootId: integer, number: integer },
+    rows: ({ state }) => state.endpoints,
+    restore: (endpoint, { state }) => state.endpoints.put(endpoint),
   }),
 } satisfies Sections

@@ -1,16 +1,14 @@
 /** The codecs of all sections of a checkpoint. If a section of format.ts has none, this file does not compile. */
 
+import { protocolSections } from '../protocols.ts'
 import { exchangeSections } from './exchanges.ts'
 import { Section } from './format.ts'
-import { kafkaGroupSections } from './kafka/groups.ts'
-import { producerSections } from './kafka/producers.ts'
 import { machineSections } from './machine.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
 import { messageSections } from './queues/messages.ts'
 import { finishQueues, queueSections } from './queues/queues.ts'
 import { resultSections } from './queues/results.ts'
-import { redisSections } from './redis.ts'
 import type { Restoration } from './restore.ts'
 import { scheduleSections } from './schedules.ts'
 import { sessionSections } from './sessions.ts'
@@ -37,9 +35,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...streamGroupSections,
   ...streamKeySections,
   ...sharingSections,
-  ...kafkaGroupSections,
-  ...producerSections,
-  ...redisSections,
+  ...protocolSections,
 }
 
 /** The codecs by the numbers of their sections, in the stored order. */

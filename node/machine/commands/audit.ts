@@ -8,7 +8,6 @@ import { limits } from '../../../wire/limits.ts'
 import { accessKeyProblem } from '../../../wire/model/permissions.ts'
 import { settingsText } from '../checkpoint/settings.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
-import { isListOfMaps } from '../kafka/rules/group-fields.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -103,12 +102,7 @@ export function auditOf(
   const isReported = state.rules.auditsRemovals
     ? reportRule(state, session, fields)
     : previousRule(state, session, action, subject)
-  const reset =
-    action === 'commitOffsets' && state.rules.reportsAllProtocols ? resetOf(state, subject, fields) : undefined
   return (code) => {
-    if (reset !== undefined && code === undefined) {
-      effects.push({ type: 'audited', to, user: session.user, action: 'seekGroup', subject, ...reset })
-    }
     if (!isReported(code)) return
     if (code === undefined && action === 'configureStream' && fields.validateOnly === true) return
     const detail = state.rules.auditsRemovals ? (bindingText(fields) ?? accessKeyText(fields)) : undefined
@@ -190,27 +184,6 @@ function watchStream({ streams }: State, name: string): () => boolean {
     [stream.retention.ageMs, stream.retention.bytes, stream.retention.count, stream.partitions.length].join()
   const before = text()
   return () => text() !== before
-}
-
-/**
- * Describes a commit that moves the offsets of a Kafka group and comes from outside the group. Tools reset a group that
- * way, and consumers that assign partitions to themselves commit their progress that way. So a commit that only moves
- * forward is routine.
- */
-function resetOf(state: State, name: string, { generation, offsets }: Fields) {
-  const group = state.consumerGroups.byName.get(name)
-  if (group === undefined || typeof generation !== 'number' || generation >= 0) return undefined
-  if (!isListOfMaps(offsets, limits.partitionsMax)) return undefined
-  const moves = offsets.flatMap(({ stream, partition, offset: to }) => {
-    const from = group.offsets.get(stream as string)?.get(partition as number)?.offset
-    return from === undefined || typeof to !== 'number' || to === from ? [] : [{ stream, partition, from, to }]
-  })
-  const rewind = moves.find(({ from, to }) => to < from)
-  const shown = rewind ?? moves[0]
-  if (shown === undefined) return undefined
-  const others = moves.length > 1 ? `, and ${moves.length - 1} more` : ''
-  const detail = `stream '${shown.stream}', partition ${shown.partition} from ${shown.from} to ${shown.to}${others}`
-  return { detail, limit: rewind === undefined ? 'routine' : 'frequent' } as const
 }
 
 /** Names the binding that the command is about, if any. */

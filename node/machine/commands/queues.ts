@@ -19,7 +19,7 @@ import { moveCursor } from '../delivery/groups.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
-import { endConsumer } from '../lifecycle/consumers.ts'
+import { endConsumer, purgeDetached } from '../lifecycle/consumers.ts'
 import { countUse, keepList } from '../lifecycle/queue-expiry.ts'
 import {
   bind,
@@ -32,7 +32,6 @@ import {
 } from '../lifecycle/queues.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
-import { purgeInFlight } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -286,7 +285,7 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
 export const dropMessages = onQueue((context, queue, _session, { detached }) => {
   const { state } = context
   const { group } = queue
-  const more = detached === true && state.rules.hasDetachedDeliveries && !purgeInFlight(context, queue) && { more: 1 }
+  const more = detached === true && state.rules.hasDetachedDeliveries && !purgeDetached(context, queue) && { more: 1 }
   const { ready, delayed } = purgeQueue(state, queue)
   if (group === undefined) return { result: { ready, delayed, ...more } }
   // The messages of an open transaction are confirmed after the purge, so the group must still get them.

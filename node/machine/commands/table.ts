@@ -6,12 +6,8 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
-import { joinGroup, leaveGroup, syncGroup } from '../kafka/commands/members.ts'
-import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } from '../kafka/commands/producers.ts'
-import { deleteGroup } from '../kafka/rules/group-lifecycle.ts'
-import { offsetCommit, offsetDelete } from '../kafka/rules/offsets.ts'
 import { closeSession } from '../lifecycle/sessions.ts'
-import { deleteOrChangeVisibility, receiveMessage } from '../sqs/commands.ts'
+import { protocolCommands } from '../protocols.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
@@ -84,18 +80,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   addStreamReader: { apply: addStreamReader, machineVersion: 6 },
   removeStreamReader: { apply: removeStreamReader, machineVersion: 6 },
   trimStream: { apply: trimStream, machineVersion: 5 },
-  initProducer: { apply: initProducerId, machineVersion: 5 },
-  addToTransaction: { apply: addPartitionsOrOffsetsToTxn, machineVersion: 5 },
-  commitInTransaction: { apply: txnOffsetCommit, machineVersion: 5 },
-  endTransaction: { apply: endTxn, machineVersion: 5 },
   declareGroup: { apply: declareGroup, machineVersion: 5 },
   seekGroup: { apply: seekGroup, machineVersion: 5 },
-  joinConsumerGroup: { apply: joinGroup, machineVersion: 5 },
-  syncConsumerGroup: { apply: syncGroup, machineVersion: 5 },
-  leaveConsumerGroup: { apply: leaveGroup, machineVersion: 5 },
-  commitOffsets: { apply: offsetCommit, machineVersion: 5 },
-  deleteOffsets: { apply: offsetDelete, machineVersion: 5 },
-  deleteConsumerGroup: { apply: deleteGroup, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },
@@ -108,8 +94,6 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   consume: { apply: consume },
   limitChannel: { apply: limitChannel, machineVersion: 4 },
   receive: { apply: receive },
-  take: { apply: receiveMessage, machineVersion: 5 },
-  settleDetached: { apply: deleteOrChangeVisibility, machineVersion: 5 },
   reportPositions: {
     apply(_context, session) {
       session.reportsPositions = true
@@ -122,6 +106,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   unlisten: { apply: unlisten },
   setUser: { apply: setUser, machineVersion: 4 },
   removeUser: { apply: removeUser, machineVersion: 4 },
+  ...protocolCommands,
   closeSession: {
     apply: () => undefined,
     afterwards: (context, session) => void closeSession(context, session, 'closed'),

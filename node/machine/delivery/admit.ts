@@ -7,7 +7,6 @@ import { destinedExchange } from '../../../wire/model/destination.ts'
 import { type MessageMetadata, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
-import { keepListsForSender } from '../redis/rules/key-names.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isStored, type Recipients } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -20,6 +19,7 @@ import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
 import { countsBytes, findFull, runsBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
+import { keepListsForSender } from './transient.ts'
 
 /** How many more messages each of these queues can take. */
 export function capacityIn(state: State, queues: readonly Queue[]): number {

@@ -9,12 +9,12 @@
 import { type DeadLetterRecord, isSuspect, type MessageMetadata, withSqsReceive } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import { idleListKeptMs } from '../redis/state/key-state.ts'
-import { detach, hasUnorderedReceives, receivedRows } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
+import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
+import { idleListKeptMs } from './transient.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {
@@ -41,7 +41,7 @@ export function watchRemoval(state: State, queue: Queue): void {
   watchExpiry(state, queue)
   markDirty(state, queue)
   if (queue.isTransient && queue.consumers.size === 0 && settingOf(state, queue, 'expiresMs') === undefined) {
-    state.timers.setNoLater(queue.idleExpiry, state.timeMs + idleListKeptMs(queue.asKey))
+    state.timers.setNoLater(queue.idleExpiry, state.timeMs + idleListKeptMs(queue))
   }
 }
 

@@ -12,11 +12,11 @@ import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
 import { holdsRun, type Ranges } from '../base/ranges.ts'
-import { indexDelivery, movesBack, sourceOf } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
 import { DEAD_LETTERS, deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
+import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */

@@ -7,11 +7,11 @@ import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '../backlog/message-metadata.ts'
 import { afterFirst, isAtFront, type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
 import { POP_GRACE_MS } from '../base/constants.ts'
-import { clearKeyTtl } from '../redis/rules/key-names.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { forgetFailures } from './results.ts'
+import { clearKeyTtl } from './transient.ts'
 
 /** Enqueues the messages. They expire after `ttlMs`, or after the queue's TTL if that is shorter. */
 export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {

@@ -9,7 +9,6 @@ import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
-import { inParts, rejectTransaction } from '../apply/transaction.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
@@ -17,16 +16,17 @@ import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
 import { appendRun, runsOf } from '../delivery/streams.ts'
-import { clearKeyTtl } from '../redis/rules/key-names.ts'
+import { clearKeyTtl } from '../delivery/transient.ts'
 import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
-import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
+import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
 import { transactionRowsRejection } from './rules/transactions.ts'
+import { kafkaOf } from './state/kafka.ts'
 import { partitionKey, type StoredBatch } from './state/producers.ts'
 
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
@@ -77,7 +77,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     count,
     [stream, ...streams].some(({ latest }) => latest !== undefined),
   )
-  const transaction = producer?.isTransactional ? state.producers.get(producer.id)!.transaction : undefined
+  const transaction = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)!.transaction : undefined
   const rejection =
     capacityRejection(context, session, frame, runs.length, stream, others, batch.partition) ??
     (transaction && transactionCapacityRejection(state, stream, others, count, runs.length))
@@ -99,8 +99,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     else state.totals.published += run.count
     if (transaction === undefined || !isStored(others)) continue
     transaction.held.push(run)
-    state.producers.transactionRows++
-    state.producers.heldMessages += run.count
+    kafkaOf(state).producers.transactionRows++
+    kafkaOf(state).producers.heldMessages += run.count
   }
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored
@@ -165,7 +165,7 @@ function transactionCapacityRejection(
   if (maxKeys > 0)
     return { code: 'Validation', message: `'${name}' keeps its keys, and takes no transactional batches` }
   // EndTxn cannot reject messages any more, so the queues must have room now for those of all open transactions.
-  if (queues.length > 0 && capacityIn(state, queues) < state.producers.heldMessages + count) {
+  if (queues.length > 0 && capacityIn(state, queues) < kafkaOf(state).producers.heldMessages + count) {
     return { code: 'QueueFull', message: 'the open transactions have more messages than the queues have room for' }
   }
   const { openSpans, abortedSpans } = state.streamTotals

@@ -3,13 +3,14 @@
  * ended, or a deadline has passed.
  */
 
-import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
+import { DETACHED_DROPPED_MAX, UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
 import { holdsRun, intersectRuns, type Ranges } from '../base/ranges.ts'
 import { Timer } from '../base/timers.ts'
+import { releaseDedupIds } from '../delivery/dedup.ts'
+import { forgetRequest } from '../delivery/detached.ts'
 import { grantCredit, markDirty, releaseRole, updateChannelRings } from '../delivery/dispatch.ts'
-import { requeueDelivered } from '../delivery/end-delivery.ts'
+import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend } from '../delivery/suspension.ts'
-import { forgetRequest } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import { type Channel, Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
@@ -268,4 +269,25 @@ export function cancelConsumer(
     context.effects.push({ type: 'cancelled', to, consumer: consumer.id, reason })
   }
   endConsumer(context.state, consumer)
+}
+
+/**
+ * Deletes the queue's detached deliveries and frees its dedup ids, which SQS's PurgeQueue does in addition to an
+ * ordinary purge. Returns false if messages are left, and the client must send the command again.
+ */
+export function purgeDetached(context: ApplyContext, queue: Queue): boolean {
+  const { state } = context
+  if (state.rules.purgesDedupIds) releaseDedupIds(state, queue)
+  let dropped = 0
+  for (const consumer of queue.consumers.values()) {
+    state.walked++
+    if (consumer.session !== state.detached) continue
+    if (dropped >= DETACHED_DROPPED_MAX) return false
+    const { open } = consumer
+    dropped += open.size
+    state.walked += open.size
+    while (open.size > 0) removeDelivered(context, consumer, open.startRow, open.startRow + 1, 'dropped')
+    endConsumer(state, consumer)
+  }
+  return true
 }

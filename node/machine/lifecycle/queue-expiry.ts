@@ -5,14 +5,13 @@
  */
 
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
-import { makePermanent } from '../redis/rules/key-names.ts'
-import { idleListKeptMs } from '../redis/state/key-state.ts'
+import { idleListKeptMs, makePermanent } from '../delivery/transient.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */
 export function countUse(state: State, queue: Queue): void {
   const setting = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
-  const expiresMs = setting ?? (queue.isTransient ? idleListKeptMs(queue.asKey) : undefined)
+  const expiresMs = setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined)
   const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS
   if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.idleExpiry)
   else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)

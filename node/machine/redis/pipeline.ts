@@ -3,11 +3,11 @@
  * stored in the state. So a node that misses the effect cannot know what the pipeline did.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { inParts, rejectTransaction } from '../apply/transaction.ts'
 import { invalid } from '../commands/result.ts'
 import { readValue } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
+import { inParts, rejectTransaction } from '../state/outcomes.ts'
 import type { Session } from '../state/state.ts'
 import { auditRejection } from './audit.ts'
 import { transactionsOf } from './checks/validate.ts'

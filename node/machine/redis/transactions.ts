@@ -14,6 +14,7 @@ import type { PipelineResult, Result, Stop } from '../../../wire/redis/results.t
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
+import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
 import { audited } from './audit.ts'
@@ -31,7 +32,6 @@ import { lrange, lrem, pop, push } from './commands/lists.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
-import { unblockPop } from './rules/blocked-pops.ts'
 
 type Handlers<Scope, Types extends OperationType> = {
   readonly [Type in Types]: (scope: Scope, operation: Operation<Type>) => Result<Type>

@@ -11,6 +11,7 @@ import { needsOf } from './checks/needs.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
+import { groupsOf } from './state/redis.ts'
 import { readTransactions } from './transactions.ts'
 
 export class RedisView {
@@ -74,7 +75,7 @@ export class RedisView {
   /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
   unread(name: string, groupName: string): number | undefined {
     const stream = kindOf(this.#state, name) === 'stream' ? this.#state.streams.get(name) : undefined
-    const group = stream?.redisGroups.get(groupName)
+    const group = stream && groupsOf(stream).get(groupName)
     if (group === undefined) return undefined
     const { first, stable, highestId } = stream!.partitions[0]!
     return group.offset === undefined

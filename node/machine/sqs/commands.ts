@@ -1,25 +1,22 @@
 /**
- * The commands behind SQS's actions ReceiveMessage, DeleteMessage, ChangeMessageVisibility and PurgeQueue. They create,
- * settle and drop detached deliveries (sqs/rules/receive.ts).
+ * The commands behind SQS's actions ReceiveMessage, DeleteMessage and ChangeMessageVisibility. They create and settle
+ * detached deliveries (delivery/detached.ts).
  */
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
-import { DETACHED_DROPPED_MAX } from '../base/constants.ts'
 import { consumerRejection, receiveRejection } from '../commands/consumers.ts'
 import { isHandle } from '../commands/messages.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from '../commands/result.ts'
-import { releaseDedupIds } from '../delivery/dedup.ts'
-import { removeDelivered } from '../delivery/end-delivery.ts'
+import { receivedRows, requestKey } from '../delivery/detached.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
-import { endConsumer, startConsumer } from '../lifecycle/consumers.ts'
+import { startConsumer } from '../lifecycle/consumers.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
 import { isHeld, reportAcknowledgement, settleRun } from '../lifecycle/settle-run.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { waitingReceivesOf } from '../state/consumer-ring.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
-import { settleLate, settleOpen } from './rules/late-settlement.ts'
-import { receivedRows, repeatedReceive } from './rules/receive.ts'
+import { settleLate, settleOpen } from './late-settlement.ts'
 
 /** ReceiveMessage, which is the command `take` in the log. The receive waits like a consumer until messages arrive. */
 export const receiveMessage = onQueue((context, queue, session, fields) => {
@@ -136,22 +133,11 @@ function isSettlement(value: Value): boolean {
 }
 
 /**
- * The part of PurgeQueue that an ordinary purge lacks: deletes the messages that SQS receives hold, and frees the
- * queue's dedup ids. Returns false if messages are left, and the client must send the command again.
+ * Returns the earlier receive that a ReceiveMessage with this request id repeats. Returns undefined if there is none,
+ * if it is too old, or if one of its deliveries has ended or was extended.
  */
-export function purgeInFlight(context: ApplyContext, queue: Queue): boolean {
-  const { state } = context
-  if (state.rules.purgesDedupIds) releaseDedupIds(state, queue)
-  let dropped = 0
-  for (const consumer of queue.consumers.values()) {
-    state.walked++
-    if (consumer.session !== state.detached) continue
-    if (dropped >= DETACHED_DROPPED_MAX) return false
-    const { open } = consumer
-    dropped += open.size
-    state.walked += open.size
-    while (open.size > 0) removeDelivered(context, consumer, open.startRow, open.startRow + 1, 'dropped')
-    endConsumer(state, consumer)
-  }
-  return true
+function repeatedReceive({ receivesByRequest, timeMs }: State, queue: Queue, requestId: string): Consumer | undefined {
+  const receive = receivesByRequest.get(requestKey(queue, requestId))
+  if (receive === undefined || receive.open.size !== receive.nextDelivery - 1) return undefined
+  return timeMs < receive.open.startAt(receive.open.startRow) + limits.takeRepeatMs ? receive : undefined
 }

@@ -17,7 +17,7 @@ import {
 import { InvariantError } from '../base/invariant-error.ts'
 import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
-import type { Queue, State, Stream, StreamGroup } from './state.ts'
+import type { Due, Queue, State, Stream, StreamGroup } from './state.ts'
 
 /**
  * The work that one entry has done, by kind, apart from reading its frames. base/constants.ts has a limit for each
@@ -29,6 +29,14 @@ export type EntryWork = Readonly<
     number
   >
 >
+
+export type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }> & { readonly type: T }
+
+/**
+ * The handler for each kind of timer, which returns the amount of work that it did. A handler that can continue later
+ * stops after `most` units of work.
+ */
+export type TimerRules = { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T>, most: number) => number }
 
 interface Receipt {
   readonly frame: number

@@ -5,7 +5,7 @@
  */
 
 import type { Heap } from '../base/heap.ts'
-import { sqsReceivesOf } from '../sqs/state/receives.ts'
+import { sqsReceivesOf } from './sqs-receives.ts'
 import type { Consumer, Queue } from './state.ts'
 
 /** Returns the consumer that is served next, from the ring with the highest priority. */

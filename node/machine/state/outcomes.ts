@@ -66,3 +66,28 @@ export function sendOutcome(context: ApplyContext, to: Attachment, outcome: Outc
 export function rejectFrame(context: ApplyContext, to: Attachment, sequence: number, message: string): void {
   sendOutcome(context, to, { sequence: isSequence(sequence) ? sequence : 0, code: 'Protocol', message })
 }
+
+/**
+ * The rejection for a transaction of which some sequences were applied before. A client that sends such a frame has
+ * changed its transaction.
+ */
+export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
+
+/**
+ * Rejects the transaction's messages from number `from` on with a single outcome. Returns the number of the first
+ * unprocessed message: `count`, or `from` if the session cannot retain another outcome.
+ */
+export function rejectTransaction(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  from: number,
+  count: number,
+  rejection: Rejection,
+): number {
+  if (from === count || !canRetainOutcome(context.state, session)) return from
+  const sequence = session.lastSequence + 1
+  session.lastSequence += count - from
+  retainOutcome(context, session, to, { sequence, ...rejection })
+  return count
+}

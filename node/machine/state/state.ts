@@ -28,22 +28,21 @@ import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
 import { type KafkaGroupDue, KafkaGroups } from '../kafka/state/groups.ts'
 import { type Producer, Producers } from '../kafka/state/producers.ts'
-import { BlockedPops } from '../redis/state/blocked-pops.ts'
 import { type RedisGroup, RedisGroupTotals } from '../redis/state/group.ts'
-import type { KeyState } from '../redis/state/key-state.ts'
-import type { SqsReceives } from '../sqs/state/receives.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, DelayedSum, delayedRuns } from '../stream/delayed-runs.ts'
 import { KeyOffsets } from '../stream/key-offsets.ts'
 import type { Partition } from '../stream/partition.ts'
 import { StreamTotals } from '../stream/totals.ts'
+import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
+import type { SqsReceives } from './sqs-receives.ts'
 import { StreamDeadLetters } from './stream-dead-letters.ts'
 import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
@@ -303,7 +302,7 @@ export class Consumer {
   timedOutMs = Number.POSITIVE_INFINITY
   /** True for a receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
-  /** True for an SQS receive, whose deliveries are detached from its session (sqs/rules/receive.ts). */
+  /** True for an SQS receive, whose deliveries are detached from its session (delivery/detached.ts). */
   isSqsReceive = false
   /** True for an SQS receive that gets several messages of a key at once, as from a FIFO queue. */
   batchesKeys = false
@@ -339,6 +338,16 @@ export class Consumer {
   }
 }
 
+/** What the core needs to know of a queue or stream that is used as a Redis key. redis/state/key-state.ts has the rest. */
+export interface RedisKey {
+  /** Fires when the key's TTL ends. */
+  readonly expiry: Timer<Due>
+  /** Whether the last pop from the queue's front moved its message to another list, from which it may be given back. */
+  readonly wasPopAMove: boolean
+  /** The machine time until which the last XADD protects the stream from changes that would lock out Redis. */
+  readonly activeUntilMs: number
+}
+
 /** The settings that control how messages are dispatched. */
 export type DispatchPolicy = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
 
@@ -352,7 +361,7 @@ export class Queue {
   creator = ''
   /** If the queue is used as a Redis list: the end of the list that is the back of the queue. */
   pushedAt: ListEnd | undefined
-  asKey: KeyState<Due> | undefined
+  asKey: RedisKey | undefined
   /**
    * True if a Redis push has created the queue and nobody has declared it. It is then deleted when it is empty and
    * unused.
@@ -590,7 +599,7 @@ export class Stream {
   readonly groups = new Set<StreamGroup>()
   /** The Redis groups by name, in the order of their creation. They read the stream's first partition. */
   readonly redisGroups = new Map<string, RedisGroup>()
-  asKey: KeyState<Due> | undefined
+  asKey: RedisKey | undefined
   kind: StreamKind = 'plain'
   /** The most keys that a keyed stream or a store may have. It is 0 for the other kinds. */
   maxKeys = 0

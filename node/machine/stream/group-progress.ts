@@ -3,6 +3,7 @@
  * update the groups. Instead, a group records its missed messages whenever its offset moves, and a query adds the
  * messages that were missed since that move.
  */
+import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { Partition } from './partition.ts'
 
 export interface GroupProgress {
@@ -13,6 +14,13 @@ export interface GroupProgress {
    * if the group rewinds.
    */
   readonly countedTo: number
+}
+
+/** The groups of one protocol, by name. `statsOf` takes only a stream that `streamsOf` has just returned. */
+export interface GroupLags {
+  readonly groups: Iterable<string>
+  streamsOf(group: string): Iterable<string>
+  statsOf(group: string, stream: string): ConsumerGroupStats
 }
 
 export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }

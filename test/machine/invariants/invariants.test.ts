@@ -1,11 +1,13 @@
 import { expect, it } from 'vitest'
 import { ordered, withCrash } from '../../../node/machine/backlog/message-metadata.ts'
 import type { MessageRun } from '../../../node/machine/backlog/order-key.ts'
+import { detach } from '../../../node/machine/delivery/detached.ts'
 import { addResult, applyResultRule } from '../../../node/machine/delivery/results.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../../node/machine/index.ts'
 import { addKafkaGroup, resetTimer } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
+import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { retireConsumer } from '../../../node/machine/lifecycle/consumers.ts'
-import { detach } from '../../../node/machine/sqs/rules/receive.ts'
+import { groupTotalsOf } from '../../../node/machine/redis/state/redis.ts'
 import { DedupKey } from '../../../node/machine/state/dedup/key.ts'
 import {
   addStreamGroup,
@@ -291,10 +293,10 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => Object.assign(addStream(state), { kind: 'compacted' }),
   ],
   35: [
-    ({ state }) => state.producers.rows++,
-    ({ state }) => state.producers.transactionRows++,
-    ({ state }) => state.producers.heldMessages++,
-    ({ state }) => state.timers.set(state.committedRelease, 1e12),
+    ({ state }) => kafkaOf(state).producers.rows++,
+    ({ state }) => kafkaOf(state).producers.transactionRows++,
+    ({ state }) => kafkaOf(state).producers.heldMessages++,
+    ({ state }) => state.timers.set(kafkaOf(state).committedRelease, 1e12),
     ({ state }) => addStream(state).partitions[0]!.transactions.add(7, 0, 1),
   ],
   37: [
@@ -302,13 +304,13 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => resetTimer(state, Object.assign(addKafkaGroup(state, 'g', ''), { state: 'stable' })),
   ],
   38: [
-    ({ state }) => state.consumerGroups.characters++,
+    ({ state }) => kafkaOf(state).consumerGroups.characters++,
     ({ state }) => {
       const offset = { stream: 'gone', partition: 0, offset: 1, metadata: '' }
-      state.consumerGroups.setOffset(addKafkaGroup(state, 'g', ''), offset)
+      kafkaOf(state).consumerGroups.setOffset(addKafkaGroup(state, 'g', ''), offset)
     },
   ],
-  39: [({ state }) => state.redisGroupTotals.pending++],
+  39: [({ state }) => groupTotalsOf(state).pending++],
   40: [
     (made) => Object.assign(keepResult(made).queue, { settings: {} }),
     (made) => made.state.timers.set(keepResult(made).timer, 1e12),

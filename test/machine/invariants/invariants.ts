@@ -12,14 +12,15 @@ import { byOrder, isAtFront, isBehind, type MessageRun } from '../../../node/mac
 import { AGE_CHECK_MS_MIN, TOMBSTONES_EXTRA } from '../../../node/machine/base/constants.ts'
 import type { Timer } from '../../../node/machine/base/timers.ts'
 import { dueMsOf as latestDueMs } from '../../../node/machine/delivery/compaction.ts'
+import { indexedIds, requestKey } from '../../../node/machine/delivery/detached.ts'
 import { hasCredit, isDispatchable } from '../../../node/machine/delivery/dispatch.ts'
 import { canRefill } from '../../../node/machine/delivery/groups.ts'
 import { dueMsOf } from '../../../node/machine/delivery/results.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
+import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { partitionKey } from '../../../node/machine/kafka/state/producers.ts'
 import { denyQueue, mayRespond } from '../../../node/machine/routing/authorize.ts'
 import { findRoute } from '../../../node/machine/routing/route.ts'
-import { indexedIds, requestKey } from '../../../node/machine/sqs/rules/receive.ts'
 import { ringsOf } from '../../../node/machine/state/consumer-ring.ts'
 import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
 import { countedBytesOf } from '../../../node/machine/state/protocol-settings.ts'
@@ -300,8 +301,8 @@ export const invariants: readonly Invariant[] = [
     sentence: 'only timers of existing objects run, and the first one of a heap runs before all others',
     *violations(state) {
       const { sessions, consumers, queues, streams, redrives, timers, clockTimers, waits, dedupExpiry } = state
-      const running: Timer<unknown>[] = [dedupExpiry, state.producerExpiry, state.committedRelease]
-      for (const { transaction } of state.producers.active) running.push(transaction!.timeout)
+      const running: Timer<unknown>[] = [dedupExpiry, kafkaOf(state).producerExpiry, kafkaOf(state).committedRelease]
+      for (const { transaction } of kafkaOf(state).producers.active) running.push(transaction!.timeout)
       const waiting: Timer<unknown>[] = []
       for (const { lease, grace } of sessions.values()) running.push(lease, grace)
       for (const { release, expiry, overflow, resumption, throttle, idleExpiry } of queues.values()) {
@@ -316,7 +317,7 @@ export const invariants: readonly Invariant[] = [
       }
       for (const { results } of queues.values()) if (results !== undefined) running.push(results.timer)
       for (const { next } of redrives.values()) running.push(next)
-      for (const { timer } of state.consumerGroups.byName.values()) running.push(timer)
+      for (const { timer } of kafkaOf(state).consumerGroups.byName.values()) running.push(timer)
       for (const { visibility, wait } of consumers.values()) {
         running.push(visibility)
         if (wait !== undefined) waiting.push(wait)
@@ -506,7 +507,8 @@ export const invariants: readonly Invariant[] = [
     number: 28,
     sentence:
       'each token and access key leads to its user, and the patterns, queues and connections of users are counted',
-    *violations({ users, queues, sessions, streams, consumerGroups }) {
+    *violations(state) {
+      const { users, queues, sessions, streams } = state
       let tokens = 0
       let accessKeys = 0
       let patterns = 0
@@ -520,7 +522,7 @@ export const invariants: readonly Invariant[] = [
       if (tokens !== users.tokens.size || patterns !== users.patterns) yield `${tokens} tokens and ${patterns} patterns`
       if (accessKeys !== users.accessKeys.size) yield `${accessKeys} access keys`
       for (const { name } of users) {
-        const made = [...queues.values(), ...streams.values(), ...consumerGroups.byName.values()].filter(
+        const made = [...queues.values(), ...streams.values(), ...kafkaOf(state).consumerGroups.byName.values()].filter(
           ({ creator }) => creator === name,
         ).length
         const attached = [...sessions.values()].filter((each) => each.user === name && each.attached).length
@@ -662,7 +664,8 @@ export const invariants: readonly Invariant[] = [
   {
     number: 35,
     sentence: 'the counts of producers agree with their rows, and every open span belongs to an open transaction',
-    *violations({ producers, streams, producerExpiry, committedRelease }) {
+    *violations(state) {
+      const [{ producers, producerExpiry, committedRelease }, { streams }] = [kafkaOf(state), state]
       const all = [...producers.plain.values(), ...producers.named.values()]
       const open = all.flatMap(({ transaction }) => transaction ?? [])
       const counts = [

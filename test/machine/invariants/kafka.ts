@@ -2,16 +2,18 @@
 
 import { dueMsOf } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
 import { charactersOf, type KafkaGroup } from '../../../node/machine/kafka/state/groups.ts'
+import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import type { State } from '../../../node/machine/state/state.ts'
 
 export function* phaseViolations(state: State): Iterable<string> {
-  for (const group of state.consumerGroups.byName.values()) {
+  for (const group of kafkaOf(state).consumerGroups.byName.values()) {
     const isTimed = group.timer.slot >= 0 && group.timer.atMs <= dueMsOf(state, group)
     if (!isTimed || !fitsItsState(group)) yield `the consumer group '${group.name}'`
   }
 }
 
-export function* totalViolations({ consumerGroups, streams }: State): Iterable<string> {
+export function* totalViolations(state: State): Iterable<string> {
+  const [{ consumerGroups }, { streams }] = [kafkaOf(state), state]
   let [members, offsets, characters] = [0, 0, 0]
   for (const group of consumerGroups.byName.values()) {
     const statics = group.everyone().filter(({ instance }) => instance !== undefined)

@@ -1,6 +1,6 @@
 /** The consumers in a checkpoint, with their channels, their round-robin order and the flags of their deliveries. */
 import type { Range } from '../../base/ranges.ts'
-import { rememberRequest } from '../../sqs/rules/receive.ts'
+import { rememberRequest } from '../../delivery/detached.ts'
 import { joinRing, nextInRing, ringMembers } from '../../state/consumer-ring.ts'
 import { Channel, Consumer } from '../../state/state.ts'
 import { flatMap, map } from '../capture-steps.ts'

@@ -1,7 +1,8 @@
 /** The cursors of stream groups in a checkpoint. The queue of a group is stored like any other queue. */
 import { addStreamGroup } from '../../state/state.ts'
+import { NO_PROGRESS } from '../../stream/group-progress.ts'
 import { flatMap, map } from '../capture-steps.ts'
-import { allOf, byId, integer, joined, oneOf, queueByName, real, streamByName } from '../columns.ts'
+import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamByName } from '../columns.ts'
 import { ensure } from '../format.ts'
 import { type Sections, table } from '../table.ts'
 
@@ -74,3 +75,10 @@ export const streamGroupSections = {
     },
   }),
 } satisfies Sections
+
+/** The columns of a `GroupProgress`. The rows of Kafka's committed offsets and of Redis groups end with them. */
+export const progressColumns = {
+  read: since(6, real, NO_PROGRESS.read),
+  missed: since(6, real, NO_PROGRESS.missed),
+  countedTo: since(6, integer, NO_PROGRESS.countedTo),
+}

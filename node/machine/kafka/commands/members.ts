@@ -17,6 +17,7 @@ import {
 import { addKafkaGroup, excess, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
 import { commonProtocols, electProtocol, finishChange, removeMembers, startRebalance } from '../rules/rebalance.ts'
 import { charactersOf, type KafkaGroup, type Member } from '../state/groups.ts'
+import { groupNamed, kafkaOf } from '../state/kafka.ts'
 
 type Join = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
 
@@ -24,7 +25,7 @@ export function joinGroup(context: ApplyContext, session: Session, fields: Field
   const { state } = context
   const join = readJoin(state, session, fields)
   if ('code' in join) return join
-  const known = state.consumerGroups.byName.get(join.group)
+  const known = groupNamed(state, join.group)
   if (known === undefined && !join.isNew) return memberRejection(known, join)
   const rejection = protocolRejection(state, known, join)
   if (rejection !== undefined) return rejection
@@ -39,7 +40,7 @@ export function syncGroup(context: ApplyContext, session: Session, fields: Field
   if (!isInteger(fields.generation)) return invalid('the generation is not a whole number')
   const assignments = readAssignments(state, fields.assignments)
   if ('code' in assignments) return assignments
-  const group = state.consumerGroups.byName.get(identity.group)
+  const group = groupNamed(state, identity.group)
   const rejection = memberRejection(group, identity, fields.generation)
   if (group === undefined || rejection !== undefined) return rejection
   const { protocolType = group.protocolType, protocol = group.protocol } = fields
@@ -62,7 +63,7 @@ export function leaveGroup(context: ApplyContext, session: Session, fields: Fiel
   const identity = readIdentity(state, session, fields)
   if ('code' in identity) return identity
   const { instance } = identity
-  const group = state.consumerGroups.byName.get(identity.group)
+  const group = groupNamed(state, identity.group)
   const id = identity.member || (group?.instances.get(instance ?? '')?.id ?? '')
   const pending = group?.pending.get(id)
   const rejection = pending === undefined ? memberRejection(group, { member: id, instance }) : undefined
@@ -83,7 +84,7 @@ function admit(
   join: Join,
 ): Rejection | undefined {
   const { state } = context
-  const { consumerGroups } = state
+  const { consumerGroups } = kafkaOf(state)
   const { member: id, instance, client, host, sessionTimeoutMs, rebalanceTimeoutMs } = join
   if (join.isNew && (known?.members.has(id) || known?.pending.has(id))) return invalid('the id of the member is in use')
   const previous = instance === undefined ? known?.pending.get(id) : known?.instances.get(instance)
@@ -128,7 +129,7 @@ function rejoin(context: ApplyContext, group: KafkaGroup, join: Join): Rejection
   // stable group joins again, it wants to compute new assignments.
   const mayRepeat = group.state === 'syncing' || (group.state === 'stable' && group.leader !== member.id)
   if (mayRepeat && isSame(member.protocols, join.protocols)) return undefined
-  state.consumerGroups.setProtocols(member, join.protocols)
+  kafkaOf(state).consumerGroups.setProtocols(member, join.protocols)
   member.sessionTimeoutMs = join.sessionTimeoutMs
   member.rebalanceTimeoutMs = join.rebalanceTimeoutMs
   member.isJoining = true
@@ -149,7 +150,7 @@ function assignAll(
   const characters = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
   const rejection = excessOfCharacters(state, group, characters)
   if (rejection !== undefined) return rejection
-  for (const member of members) state.consumerGroups.assign(member, assignments.get(member.id) ?? '')
+  for (const member of members) kafkaOf(state).consumerGroups.assign(member, assignments.get(member.id) ?? '')
   group.state = 'stable'
   finishChange(context, group)
   return undefined

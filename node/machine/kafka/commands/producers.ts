@@ -16,6 +16,7 @@ import { excessOfGroups } from '../rules/group-lifecycle.ts'
 import { addProducer, denyProducer, ensureCapacity, fenced } from '../rules/idempotence.ts'
 import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
 import { endTransaction, openTransaction, raiseEpoch, rowsOf, transactionRowsRejection } from '../rules/transactions.ts'
+import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
 /**
@@ -30,7 +31,7 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
   if (!isIn(timeoutMs, limits.transactionMsMax)) {
     return invalid(`the timeout of a transaction must be from 1 to ${limits.transactionMsMax} milliseconds`)
   }
-  const known = state.producers.byName.get(name)
+  const known = kafkaOf(state).producers.byName.get(name)
   if (known === undefined) return newProducer(context, session, name, timeoutMs)
   const forbidden = denyProducer(state, session, known)
   if (forbidden !== undefined) return forbidden
@@ -38,12 +39,12 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
   if (id !== undefined && (id !== known.id || epoch !== known.epoch)) return fenced(known.id)
   state.walked += raiseEpoch(context, known)
   if (known.epoch >= PRODUCER_EPOCH_MAX || (session.user !== '' && session.user !== known.user)) {
-    state.producers.remove(known)
+    kafkaOf(state).producers.remove(known)
     return newProducer(context, session, name, timeoutMs)
   }
   if (id !== undefined) known.previousEpoch = known.epoch - 1
   known.timeoutMs = timeoutMs
-  state.producers.touch(known, state.timeMs)
+  kafkaOf(state).producers.touch(known, state.timeMs)
   return resultOf(known)
 }
 
@@ -62,7 +63,7 @@ export const addPartitionsOrOffsetsToTxn = onProducer(({ state }, producer, sess
   const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)
   for (const key of added) transaction.partitions.add(key)
   if (isNewGroup) transaction.offsets.set(group, new Map())
-  state.producers.transactionRows += added.length + Number(isNewGroup)
+  kafkaOf(state).producers.transactionRows += added.length + Number(isNewGroup)
   return undefined
 })
 
@@ -74,13 +75,13 @@ export const txnOffsetCommit = onProducer(({ state }, { transaction, user }, ses
   if ('code' in checked) return checked
   const replaced = checked.offsets.flatMap((each) => offsets.get(partitionKey(each.stream, each.partition)) ?? [])
   const rows = rowsOfOffsets(checked.offsets) - rowsOfOffsets(replaced)
-  const addsGroup = offsets.size === 0 && rows > 0 && !state.consumerGroups.byName.has(checked.group)
+  const addsGroup = offsets.size === 0 && rows > 0 && !kafkaOf(state).consumerGroups.byName.has(checked.group)
   const excess =
     transactionRowsRejection(state, rows) ??
     (addsGroup ? excessOfGroups(state, user, countNewGroups(state, transaction!) + 1) : undefined)
   if (excess !== undefined) return excess
   for (const offset of checked.offsets) offsets.set(partitionKey(offset.stream, offset.partition), offset)
-  state.producers.transactionRows += rows
+  kafkaOf(state).producers.transactionRows += rows
   return undefined
 })
 
@@ -101,7 +102,7 @@ export const endTxn = onProducer((context, producer, _session, { commit }) => {
 function countNewGroups(state: State, { offsets }: KafkaTransaction<Due>): number {
   state.walked += offsets.size
   let count = 0
-  for (const [group, { size }] of offsets) if (size > 0 && !state.consumerGroups.byName.has(group)) count++
+  for (const [group, { size }] of offsets) if (size > 0 && !kafkaOf(state).consumerGroups.byName.has(group)) count++
   return count
 }
 
@@ -117,14 +118,14 @@ function onProducer(
 ): Command {
   return (context, session, fields) => {
     const { state } = context
-    const producer = typeof fields.name === 'string' ? state.producers.byName.get(fields.name) : undefined
+    const producer = typeof fields.name === 'string' ? kafkaOf(state).producers.byName.get(fields.name) : undefined
     if (producer === undefined || producer.id !== fields.producer) {
       return { code: 'UnknownProducer', message: 'the transactional id is unknown, or has another producer' }
     }
     const forbidden = denyProducer(state, session, producer)
     if (forbidden !== undefined) return forbidden
     if (fields.epoch !== producer.epoch) return fenced(producer.id)
-    state.producers.touch(producer, state.timeMs)
+    kafkaOf(state).producers.touch(producer, state.timeMs)
     return command(context, producer, session, fields)
   }
 }
@@ -133,8 +134,8 @@ function newProducer(context: ApplyContext, session: Session, name: string, time
   const { state } = context
   const id = context.generateId()
   // A client may already have used this producer id in its batches, without calling InitProducerId.
-  const madeUp = state.producers.get(id)
-  if (madeUp !== undefined) state.producers.remove(madeUp)
+  const madeUp = kafkaOf(state).producers.get(id)
+  if (madeUp !== undefined) kafkaOf(state).producers.remove(madeUp)
   const excess = ensureCapacity(state, 1)
   if (excess !== undefined) return excess
   const producer = addProducer(state, id, session.user, name)

@@ -8,11 +8,12 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { type Session, type State, timerFor } from '../../state/state.ts'
 import { charactersOf, KafkaGroup, type KafkaGroupDue, type Member } from '../state/groups.ts'
+import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { readGroupName } from './group-fields.ts'
 
 /** Creates an empty group. The caller must start the group's timer. */
 export function addKafkaGroup(state: State, name: string, creator: string): KafkaGroup {
-  const { consumerGroups } = state
+  const { consumerGroups } = kafkaOf(state)
   const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<KafkaGroupDue>
   const group = new KafkaGroup(name, creator, timer)
   group.usedMs = state.timeMs
@@ -22,7 +23,7 @@ export function addKafkaGroup(state: State, name: string, creator: string): Kafk
 }
 
 export function removeKafkaGroup(state: State, group: KafkaGroup): void {
-  const { consumerGroups } = state
+  const { consumerGroups } = kafkaOf(state)
   state.walked += group.size
   for (const member of group.everyone()) consumerGroups.removeMember(group, member)
   for (const stream of group.offsets.keys()) state.walked += consumerGroups.deleteOffsetsOf(group, stream)
@@ -44,13 +45,13 @@ export function deleteGroup({ state }: ApplyContext, session: Session, fields: F
 export function existingGroup(state: State, session: Session, fields: Fields): KafkaGroup | Rejection {
   const name = readGroupName(state, session, fields)
   if (typeof name !== 'string') return name
-  return state.consumerGroups.byName.get(name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
+  return groupNamed(state, name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
 }
 
 /** Returns a rejection if `more` new groups would exceed the cluster's limit or the user's quota. */
 export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
   if (more === 0) return undefined
-  const { size } = state.consumerGroups.byName
+  const { size } = kafkaOf(state).consumerGroups.byName
   return excess(size, more, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, user, 'queues', more)
 }
 
@@ -64,7 +65,7 @@ export function excessOfCharacters(
   more: number,
   moreInAll = more,
 ): Rejection | undefined {
-  const { characters } = state.consumerGroups
+  const { characters } = kafkaOf(state).consumerGroups
   const [what, most] = ['characters in the metadata and assignments of', limits.charactersPerConsumerGroupMax]
   // Counting one group's characters takes a loop. Skip it if even the total of all groups is within the limit.
   const present = group !== undefined && more > 0 && characters + more > most ? charactersIn(state, group) : 0
@@ -99,7 +100,8 @@ export function excess(present: number, more: number, most: number, what: string
  * served need time to find another node, so the session timeouts restart. A member gains at most one extra timeout.
  * Otherwise a node that restarts again and again would keep a dead member in its group forever.
  */
-export function expiryOf({ consumerGroups }: State, { heardMs, sessionTimeoutMs }: Member): number {
+export function expiryOf(state: State, { heardMs, sessionTimeoutMs }: Member): number {
+  const { consumerGroups } = kafkaOf(state)
   return Math.max(heardMs, Math.min(consumerGroups.disruptedMs, heardMs + sessionTimeoutMs)) + sessionTimeoutMs
 }
 

@@ -11,6 +11,7 @@ import {
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Due, Session, State } from '../../state/state.ts'
+import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type StoredBatch, splitPartitionKey } from '../state/producers.ts'
 
 export function fenced(id: number): Rejection {
@@ -37,7 +38,7 @@ export function checkSequence(
   { id, epoch, sequence, isTransactional }: BatchProducer,
   to: { readonly key: string; readonly stream: number; readonly count: number },
 ): StoredBatch | Rejection | undefined {
-  const producer = state.producers.get(id)
+  const producer = kafkaOf(state).producers.get(id)
   const forbidden = producer && denyProducer(state, session, producer)
   if (forbidden !== undefined) return forbidden
   if (producer !== undefined && producer.name !== '' && epoch !== producer.epoch) return fenced(id)
@@ -58,7 +59,7 @@ export function checkSequence(
   }
   if (known !== undefined) return undefined
   // Mark the producer as used, so that `ensureCapacity` does not evict this very producer.
-  if (producer !== undefined) state.producers.touch(producer, state.timeMs)
+  if (producer !== undefined) kafkaOf(state).producers.touch(producer, state.timeMs)
   return ensureCapacity(state, 2)
 }
 
@@ -70,33 +71,33 @@ export function rememberBatch(
   { key, stream }: { readonly key: string; readonly stream: number },
   batch: StoredBatch,
 ): void {
-  let producer = state.producers.get(id)
+  let producer = kafkaOf(state).producers.get(id)
   if (producer === undefined) {
     producer = addProducer(state, id, session.user, '')
     producer.wasForgotten = true
   }
   const known = producer.partitions.get(key)
-  if (known === undefined) state.producers.rows++
+  if (known === undefined) kafkaOf(state).producers.rows++
   const earlier = known?.stream === stream && known.epoch === epoch ? known.batches.slice(1 - BATCHES_REMEMBERED) : []
   producer.partitions.set(key, { stream, epoch, batches: [...earlier, batch] })
   if (producer.partitions.size >= 2 * limits.partitionsMax) forgetDeletedStreams(state, producer)
-  state.producers.touch(producer, state.timeMs)
+  kafkaOf(state).producers.touch(producer, state.timeMs)
 }
 
 /** Drops a producer's sequences for deleted streams. An active producer never expires, so they would pile up. */
-function forgetDeletedStreams({ streams, producers }: State, { partitions }: Producer<Due>): void {
+function forgetDeletedStreams(state: State, { partitions }: Producer<Due>): void {
   for (const [key, { stream }] of partitions) {
-    if (streams.get(splitPartitionKey(key)[0])?.id === stream) continue
+    if (state.streams.get(splitPartitionKey(key)[0])?.id === stream) continue
     partitions.delete(key)
-    producers.rows--
+    kafkaOf(state).producers.rows--
   }
 }
 
 export function addProducer(state: State, id: number, user: string, name: string): Producer<Due> {
   const producer = new Producer<Due>(id, user, name)
   producer.usedMs = state.timeMs
-  state.producers.add(producer)
-  state.timers.setNoLater(state.producerExpiry, forgottenAtMs(producer))
+  kafkaOf(state).producers.add(producer)
+  state.timers.setNoLater(kafkaOf(state).producerExpiry, forgottenAtMs(producer))
   return producer
 }
 
@@ -105,7 +106,7 @@ export function addProducer(state: State, id: number, user: string, name: string
  * one more for each partition that it has written to. Returns a rejection if eviction does not free enough.
  */
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
-  const { producers, timeMs } = state
+  const [{ producers }, { timeMs }] = [kafkaOf(state), state]
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {
       const isIdle = producer.usedMs + PRODUCER_KEPT_MS_MIN <= timeMs && producer.transaction === undefined
@@ -119,7 +120,8 @@ export function ensureCapacity(state: State, rows: number): Rejection | undefine
 }
 
 /** Forgets up to `most` producers whose idle time has run out. Returns how many it forgot. */
-export function expireProducers({ producers, timers, producerExpiry, timeMs }: State, most: number): number {
+export function expireProducers(state: State, most: number): number {
+  const [{ producers, producerExpiry }, { timers, timeMs }] = [kafkaOf(state), state]
   let [done, nextMs] = [0, Number.POSITIVE_INFINITY]
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {

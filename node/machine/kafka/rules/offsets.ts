@@ -11,9 +11,10 @@ import { deny } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { Session, State, Stream } from '../../state/state.ts'
+import { currentAttachment, type Session, type State, type Stream } from '../../state/state.ts'
 import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../../stream/group-progress.ts'
 import type { KafkaGroup } from '../state/groups.ts'
+import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { invalid, isDuration, isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
 import {
   addKafkaGroup,
@@ -43,8 +44,13 @@ export function offsetCommit(context: ApplyContext, session: Session, fields: Fi
   const commit = checkCommit(state, session, fields, false)
   if ('code' in commit) return commit
   if (!isDuration(retentionMs, limits.ttlMsMax)) return invalid(`retentionMs must be from 1 to ${limits.ttlMsMax}`)
+  const reset = state.rules.reportsAllProtocols ? resetOf(state, commit.group, fields) : undefined
+  if (reset !== undefined) {
+    const [to, { user }] = [currentAttachment(session)!, session]
+    context.afterOutcome = [{ type: 'audited', to, user, action: 'seekGroup', subject: commit.group, ...reset }]
+  }
   storeOffsets(context, commit.group, commit.offsets, session.user, retentionMs)
-  const group = state.consumerGroups.byName.get(commit.group)
+  const group = groupNamed(state, commit.group)
   if (group === undefined || commit.offsets.length === 0) return undefined
   const member = group.members.get(fields.member as string)
   if (member === undefined) resetTimer(state, group)
@@ -64,7 +70,7 @@ export function checkCommit(state: State, session: Session, fields: Fields, isTr
   if (!isInteger(generation)) return invalid('the generation is not a whole number')
   const offsets = readOffsets(state, session, fields.offsets)
   if ('code' in offsets) return offsets
-  const group = state.consumerGroups.byName.get(identity.group)
+  const group = groupNamed(state, identity.group)
   if (group === undefined && generation >= 0) return staleGeneration(group)
   const isAnonymous = identity.member === '' && identity.instance === undefined
   const needsNoMember = generation < 0 && ((group?.state ?? 'empty') === 'empty' || (isTransaction && isAnonymous))
@@ -92,8 +98,9 @@ export function storeOffsets(
   state.walked += offsets.length
   const current = currentOf(state, offsets)
   if (current.length === 0) return
-  const group = state.consumerGroups.byName.get(name) ?? addKafkaGroup(state, name, creator)
-  for (const offset of current) state.consumerGroups.setOffset(group, offset, progressAfter(state, group, offset))
+  const group = groupNamed(state, name) ?? addKafkaGroup(state, name, creator)
+  const { consumerGroups } = kafkaOf(state)
+  for (const offset of current) consumerGroups.setOffset(group, offset, progressAfter(state, group, offset))
   // The offsets of a group expire together, so only a commit that replaces all of them may shorten the retention.
   if (retentionMs >= group.retentionMs || countOffsets(state, group) === current.length) group.retentionMs = retentionMs
   group.usedMs = state.timeMs
@@ -119,7 +126,7 @@ function progressAfter(state: State, group: KafkaGroup, commit: PartitionOffset)
  */
 function deleteOffset(state: State, group: KafkaGroup, stream: string, number: number): void {
   const deleted = group.offsets.get(stream)?.get(number)
-  state.consumerGroups.deleteOffset(group, stream, number)
+  kafkaOf(state).consumerGroups.deleteOffset(group, stream, number)
   const [other] = group.offsets.get(stream)?.values() ?? []
   if (deleted === undefined || other === undefined || !state.rules.reportsAllProtocols) return
   const missed = missedAt(state.streams.get(stream)!.partitions[number]!, deleted.progress, deleted.offset)
@@ -145,7 +152,7 @@ export function offsetDelete({ state }: ApplyContext, session: Session, fields: 
 
 /** Deletes all groups' offsets in a deleted stream, so that a later stream with the same name starts without any. */
 export function forgetOffsetsOf(state: State, { name }: Stream): void {
-  const { consumerGroups } = state
+  const { consumerGroups } = kafkaOf(state)
   state.walked += consumerGroups.byName.size
   for (const group of consumerGroups.byName.values()) {
     if (!group.offsets.has(name)) continue
@@ -190,7 +197,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
 
 /** Returns a rejection if storing these commits together would exceed a limit. Each commit is for a different group. */
 export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
-  const { consumerGroups } = state
+  const { consumerGroups } = kafkaOf(state)
   let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
   for (const commit of commits) {
     const [group, offsets] = [consumerGroups.byName.get(commit.group), currentOf(state, commit.offsets)]
@@ -226,4 +233,25 @@ function countOffsets(state: State, { offsets }: KafkaGroup): number {
 
 function tooManyPartitions(): Rejection {
   return invalid(`the partitions must be a list of up to ${limits.partitionsMax}`)
+}
+
+/**
+ * Describes for the audit log a commit that moves the offsets of a Kafka group and comes from outside the group. Tools
+ * reset a group that way, and consumers that assign partitions to themselves commit their progress that way. So a
+ * commit that only moves forward is routine.
+ */
+function resetOf(state: State, name: string, { generation, offsets }: Fields) {
+  const group = groupNamed(state, name)
+  if (group === undefined || typeof generation !== 'number' || generation >= 0) return undefined
+  if (!isListOfMaps(offsets, limits.partitionsMax)) return undefined
+  const moves = offsets.flatMap(({ stream, partition, offset: to }) => {
+    const from = group.offsets.get(stream as string)?.get(partition as number)?.offset
+    return from === undefined || typeof to !== 'number' || to === from ? [] : [{ stream, partition, from, to }]
+  })
+  const rewind = moves.find(({ from, to }) => to < from)
+  const shown = rewind ?? moves[0]
+  if (shown === undefined) return undefined
+  const others = moves.length > 1 ? `, and ${moves.length - 1} more` : ''
+  const detail = `stream '${shown.stream}', partition ${shown.partition} from ${shown.from} to ${shown.to}${others}`
+  return { detail, limit: rewind === undefined ? 'routine' : 'frequent' } as const
 }

@@ -8,6 +8,7 @@ import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
 import type { KafkaGroup, Member } from '../state/groups.ts'
+import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { endOf, expiryOf, removeKafkaGroup, resetTimer } from './group-lifecycle.ts'
 
 /** Kafka's protocol carries generations as signed 32-bit numbers. */
@@ -20,14 +21,14 @@ export function startRebalance(state: State, group: KafkaGroup): void {
   group.deadlineMs = state.timeMs + rebalanceTimeoutOf(group)
   for (const member of group.members.values()) {
     member.mustSync = false
-    state.consumerGroups.assign(member, '')
+    kafkaOf(state).consumerGroups.assign(member, '')
   }
 }
 
 /** Removes members or reserved ids. If a member was removed, the group rebalances. */
 export function removeMembers(state: State, group: KafkaGroup, members: readonly Member[]): void {
   const before = group.members.size
-  for (const member of members) state.consumerGroups.removeMember(group, member)
+  for (const member of members) kafkaOf(state).consumerGroups.removeMember(group, member)
   if (group.members.size < before) startRebalance(state, group)
 }
 
@@ -70,7 +71,7 @@ export function electProtocol(state: State, group: KafkaGroup): string {
  */
 export function checkDeadlines(context: ApplyContext, name: string): number {
   const { state } = context
-  const group = state.consumerGroups.byName.get(name)!
+  const group = groupNamed(state, name)!
   const before = state.walked
   const silent = group.everyone().filter((member) => expiryOf(state, member) <= state.timeMs)
   if (silent.length > 0) {
@@ -91,19 +92,20 @@ export function applyHeartbeats({ state }: ApplyContext, { members }: Fields): v
   if (!state.rules.hasConsumerGroups || !Array.isArray(members)) return
   state.walked += members.length
   for (const number of members) {
-    const member = state.consumerGroups.members.get(number)
+    const member = kafkaOf(state).consumerGroups.members.get(number)
     if (member !== undefined) member.heardMs = state.timeMs
   }
 }
 
 /** Records that a node has failed or restarted, which interrupts the heartbeats of its members (see `expiryOf`). */
-export function noteDisruption({ consumerGroups, timeMs }: State): void {
-  if (consumerGroups.byName.size > 0) consumerGroups.disruptedMs = timeMs
+export function noteDisruption(state: State): void {
+  const { consumerGroups } = kafkaOf(state)
+  if (consumerGroups.byName.size > 0) consumerGroups.disruptedMs = state.timeMs
 }
 
 /** Removes the members of all groups when the state moves to another cluster. The retention of offsets restarts. */
 export function removeAllMembers(context: ApplyContext): void {
-  for (const group of context.state.consumerGroups.byName.values()) {
+  for (const group of kafkaOf(context.state).consumerGroups.byName.values()) {
     group.usedMs = context.state.timeMs
     removeMembers(context.state, group, group.everyone())
     finishChange(context, group)

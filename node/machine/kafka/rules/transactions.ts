@@ -14,6 +14,7 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Due, type State, timerFor } from '../../state/state.ts'
 import { partitionOf } from '../../stream/partitioner.ts'
+import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey } from '../state/producers.ts'
 import { storeOffsets } from './offsets.ts'
 
@@ -22,7 +23,7 @@ export function openTransaction(state: State, producer: Producer<Due>, timeoutAt
   if (producer.transaction !== undefined) return producer.transaction
   const timeout = timerFor({ type: 'transactionTimeout', producer }, producer.id)
   state.timers.set(timeout, timeoutAtMs)
-  state.producers.active.add(producer)
+  kafkaOf(state).producers.active.add(producer)
   producer.transaction = { partitions: new Set(), offsets: new Map(), held: [], timeout }
   return producer.transaction
 }
@@ -32,7 +33,8 @@ export function openTransaction(state: State, producer: Producer<Due>, timeoutAt
  * is a partition, a group or an offset in an open transaction, or a run of messages that is held back for queues or
  * other streams. Such a run counts until it is routed, after the commit. Offsets with long metadata count more.
  */
-export function transactionRowsRejection({ producers }: State, rows: number): Rejection | undefined {
+export function transactionRowsRejection(state: State, rows: number): Rejection | undefined {
+  const { producers } = kafkaOf(state)
   if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
   const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
@@ -48,7 +50,7 @@ export function rowsOf({ partitions, offsets, held }: KafkaTransaction<Due>): nu
 /** Commits or aborts the producer's open transaction. Returns the amount of work done. */
 export function endTransaction(context: ApplyContext, producer: Producer<Due>, isCommitted: boolean): number {
   const { state } = context
-  const { producers } = state
+  const { producers } = kafkaOf(state)
   const transaction = producer.transaction!
   let work = rowsOf(transaction)
   producers.transactionRows -= work
@@ -68,7 +70,7 @@ export function endTransaction(context: ApplyContext, producer: Producer<Due>, i
   }
   for (const [group, offsets] of transaction.offsets) storeOffsets(context, group, [...offsets.values()], producer.user)
   for (const run of transaction.held) producers.committed.push(run)
-  if (producers.committed.size > 0) state.timers.setNoLater(state.committedRelease, state.timeMs)
+  if (producers.committed.size > 0) state.timers.setNoLater(kafkaOf(state).committedRelease, state.timeMs)
   return work
 }
 
@@ -86,7 +88,7 @@ export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): numb
  * yet get the entry's routing budget first, so that no later publish overtakes them.
  */
 export function releaseBeforePublishes(context: ApplyContext): void {
-  if (context.state.producers.committed.size === 0) return
+  if (kafkaOf(context.state).producers.committed.size === 0) return
   context.routing -= COMMITTED_ROUTING_COST * releaseCommitted(context, context.routing / COMMITTED_ROUTING_COST)
 }
 
@@ -96,7 +98,7 @@ export function releaseBeforePublishes(context: ApplyContext): void {
  * the transactions in this state.
  */
 export function forgetTransactionalIds(context: ApplyContext): void {
-  const { producers } = context.state
+  const { producers } = kafkaOf(context.state)
   for (const producer of [...producers.named.values()]) {
     if (producer.transaction !== undefined) endTransaction(context, producer, false)
     producers.remove(producer)
@@ -109,11 +111,11 @@ export function forgetTransactionalIds(context: ApplyContext): void {
  */
 export function releaseCommitted(context: ApplyContext, most: number): number {
   const { state } = context
-  const { committed } = state.producers
+  const { committed } = kafkaOf(state).producers
   let work = 0
   while (work < most && committed.size > 0) {
     const run = committed.shift()!
-    state.producers.heldMessages -= run.count
+    kafkaOf(state).producers.heldMessages -= run.count
     const { topic, key } = run.envelope
     const routed = route(state, topic)
     work += 1 + (routed.cost ?? 0)
@@ -125,6 +127,6 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
       appendRun(context, stream, partition, run)
     }
   }
-  if (committed.size === 0) state.timers.stop(state.committedRelease)
+  if (committed.size === 0) state.timers.stop(kafkaOf(state).committedRelease)
   return work
 }

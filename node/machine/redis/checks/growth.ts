@@ -8,6 +8,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { subscribedNames, type WriteScope } from '../commands/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
+import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 
 /** Upper bounds of what a transaction adds to the state. Operations that will fail are counted too. */
@@ -35,7 +36,7 @@ export class Growth {
     for (const operation of operations) {
       const { name } = operation
       const stream = state.streams.get(name)
-      const group = 'group' in operation ? stream?.redisGroups.get(operation.group as string) : undefined
+      const group = 'group' in operation ? stream && groupsOf(stream).get(operation.group as string) : undefined
       const expiresNow = operation.type === 'expire' && operation.ttlMs === 0 && state.rules.expiresAllKeys
       if (operation.type === 'delete' || expiresNow) planned.set(name, undefined)
       else if (operation.type === 'put') this.needsStore = storeOf(state) === undefined
@@ -62,7 +63,7 @@ export class Growth {
   rejection(): Rejection | undefined {
     const { state, session } = this.#scope
     const { queues, streams } = this
-    const { groups, consumers, pending } = state.redisGroupTotals
+    const { groups, consumers, pending } = groupTotalsOf(state)
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
       excess(state.queues.size, queues, limits.queuesMax, 'queues') ??

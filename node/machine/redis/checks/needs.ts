@@ -11,6 +11,7 @@ import type { State, Stream } from '../../state/state.ts'
 import { ByteBudget, Entries } from '../commands/entries.ts'
 import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
+import { groupsOf } from '../state/redis.ts'
 
 export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {
   if (state.streamTotals.segments === 0) return []
@@ -120,7 +121,7 @@ class StreamNeeds {
 
   #positionOf(name: string): number | undefined {
     if (this.#positions.has(name)) return this.#positions.get(name)
-    const group = this.#stream.redisGroups.get(name)
+    const group = groupsOf(this.#stream).get(name)
     return group && (group.offset ?? this.#find(group.lastId + 1n))
   }
 

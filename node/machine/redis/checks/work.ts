@@ -13,6 +13,7 @@ import { Entries } from '../commands/entries.ts'
 import { LOOKS_PER_CLAIM } from '../commands/groups.ts'
 import { listLength } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
+import { groupsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 import { pushedOf } from './validate.ts'
 
@@ -40,7 +41,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
   const partition = stream?.partitions[0]
   const offsets = added + (partition === undefined ? 0 : partition.next - partition.first)
   const spans = partition?.deleted?.spans.length ?? 0
-  const group = 'group' in operation ? stream?.redisGroups.get(operation.group as string) : undefined
+  const group = 'group' in operation ? stream && groupsOf(stream).get(operation.group as string) : undefined
   const pending = offsets + (group?.pending.size ?? 0)
   switch (operation.type) {
     case 'push':
@@ -68,7 +69,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
       return workOfWalk(operation.max, earlier.unread(stream, group))
     case 'inspect': {
       const { depth, max = 0 } = operation
-      const groups = depth === 0 ? [] : group ? [group] : [...(stream?.redisGroups.values() ?? [])]
+      const groups = depth === 0 ? [] : group ? [group] : stream ? [...groupsOf(stream).values()] : []
       const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.consumers.size : 0), 0)
       const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
       return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)

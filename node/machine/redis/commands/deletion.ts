@@ -3,13 +3,14 @@ import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import { precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
+import { clearKeyTtl } from '../../delivery/transient.ts'
 import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../../lifecycle/queues.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Queue, type Session, type State, Stream } from '../../state/state.ts'
 import { hasDependents } from '../checks/permissions.ts'
-import { clearKeyTtl, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../rules/key-names.ts'
+import { isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../rules/key-names.ts'
 import { isSharedName, listLength, rejected, resetIfEmpty, visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 import { writeValue } from './values.ts'
 
@@ -81,7 +82,7 @@ export function expireKey(context: ApplyContext, object: Queue | Stream): number
   const { walked } = state
   clearKeyTtl(state, object)
   const isDeletable =
-    object instanceof Stream ? object.asKey!.expiresInUse || !hasDependents(state, object) : listLength(object) > 0
+    object instanceof Stream ? keyStateOf(object).expiresInUse || !hasDependents(state, object) : listLength(object) > 0
   const { name } = object
   if (isDeletable) removeKey(context, state.detached, name)
   const remains = object instanceof Stream ? state.streams.has(name) : listLength(object) > 0

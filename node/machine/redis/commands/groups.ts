@@ -10,6 +10,7 @@ import type { Stream } from '../../state/state.ts'
 import { idAt } from '../../stream/envelope.ts'
 import { recordProgress } from '../counters.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/group.ts'
+import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
@@ -30,7 +31,7 @@ interface FoundGroup {
 export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): FoundGroup | Failure {
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
-  const group = stream.redisGroups.get(groupName)
+  const group = groupsOf(stream).get(groupName)
   return group === undefined ? { failure: 'noGroup' } : { stream, group, entries: new Entries(stream, sealed) }
 }
 
@@ -47,8 +48,8 @@ export function xgroupCreate(scope: WriteScope, operation: Operation<'createGrou
   const stream = streamFor(scope, operation.name, operation.creates)
   if ('failure' in stream) return stream
   if (stream.redisGroups.has(operation.group)) return { failure: 'groupExists' }
-  const group = new RedisGroup(operation.group, scope.state.redisGroupTotals)
-  stream.redisGroups.set(group.name, group)
+  const group = new RedisGroup(operation.group, groupTotalsOf(scope.state))
+  groupsOf(stream).set(group.name, group)
   moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
   return {}
 }
@@ -74,8 +75,8 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
 }
 
 export const xgroupDestroy = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
-  stream.redisGroups.delete(group.name)
-  state.redisGroupTotals.count(group, -1)
+  groupsOf(stream).delete(group.name)
+  groupTotalsOf(state).count(group, -1)
   context.markChanged(stream)
   return { count: 1 }
 })

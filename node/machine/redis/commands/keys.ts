@@ -7,12 +7,14 @@ import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../..
 import type { Failure, KeyDescription } from '../../../../wire/redis/results.ts'
 import type { MessageRun } from '../../backlog/order-key.ts'
 import { IDLE_LIST_KEPT_MS } from '../../base/constants.ts'
+import { clearKeyTtl } from '../../delivery/transient.ts'
 import { isIdleList } from '../../lifecycle/queues.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Queue, type Session, type State, type Stream, settingOf } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
-import { clearKeyTtl, keyExpiresMs, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
+import { keyExpiresMs, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
+import { existingKeyState } from '../state/key-state.ts'
 
 export interface ReadScope {
   readonly state: State
@@ -40,7 +42,7 @@ export function rejected({ code, message }: Rejection): Failure {
 
 /** Whether Redis treats the name as a value, which may be missing, although a queue or stream has the same name. */
 export function isSharedName(state: State, name: string): boolean {
-  return objectAt(state, name)?.asKey?.sharesName === true
+  return existingKeyState(objectAt(state, name))?.sharesName === true
 }
 
 /**
@@ -48,7 +50,7 @@ export function isSharedName(state: State, name: string): boolean {
  * value.
  */
 export function endSharedName(state: State, name: string): void {
-  const key = objectAt(state, name)?.asKey
+  const key = existingKeyState(objectAt(state, name))
   if (key !== undefined) key.sharesName = false
 }
 

@@ -21,6 +21,7 @@ import { countsBytes } from '../../delivery/overflow.ts'
 import { transfer } from '../../delivery/redrive.ts'
 import { runsOf } from '../../delivery/streams.ts'
 import { messagePosition } from '../../entry/entry.ts'
+import { blockPop } from '../../lifecycle/blocked-pops.ts'
 import { countUse } from '../../lifecycle/queue-expiry.ts'
 import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
 import { oldestRuns } from '../../queries/peek.ts'
@@ -28,8 +29,8 @@ import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/di
 import type { Queue, State } from '../../state/state.ts'
 import { pushedOf } from '../checks/validate.ts'
 import { recountAsPopped, recountAsRouted } from '../counters.ts'
-import { blockPop } from '../rules/blocked-pops.ts'
 import { keyExpiresMs, keyStateOf } from '../rules/key-names.ts'
+import { existingKeyState } from '../state/key-state.ts'
 import {
   endSharedName,
   kindOf,
@@ -78,8 +79,8 @@ function pushFailure(state: State, name: string, end: ListEnd): Failure | undefi
  * at the end of the last pop is a worker that gives a job back, so that end stays the front.
  */
 function chooseDirection(queue: Queue, end: ListEnd): void {
-  const { asKey, pushedAt } = queue
-  if (pushedAt !== undefined && listLength(queue) > 0) return
+  if (queue.pushedAt !== undefined && listLength(queue) > 0) return
+  const asKey = existingKeyState(queue)
   queue.pushedAt = asKey?.poppedAt !== end ? end : opposite(end)
   if (asKey !== undefined) asKey.poppedAt = undefined
 }

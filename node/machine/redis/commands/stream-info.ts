@@ -5,6 +5,7 @@ import type { GroupRow, PendingRow, Result } from '../../../../wire/redis/result
 import type { State } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { PendingEntry, PendingList, RedisGroup } from '../state/group.ts'
+import { groupsOf } from '../state/redis.ts'
 import { groupAt } from './groups.ts'
 import { lengthFrom, type ReadScope, streamAt, streamLength } from './keys.ts'
 
@@ -12,7 +13,7 @@ export function xinfo({ state, nowMs }: ReadScope, operation: Operation<'inspect
   const { name, depth, max = 0 } = operation
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
-  const { redisGroups } = stream
+  const redisGroups = groupsOf(stream)
   const named = operation.group === undefined ? undefined : redisGroups.get(operation.group)
   if (operation.group !== undefined && named === undefined) return { failure: 'noGroup' }
   const partition = stream.partitions[0]!

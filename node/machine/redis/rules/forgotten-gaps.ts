@@ -8,7 +8,7 @@
  */
 import type { Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
-import { NO_FORGOTTEN_GAPS } from '../state/key-state.ts'
+import { existingKeyState, NO_FORGOTTEN_GAPS } from '../state/key-state.ts'
 import { keyStateOf } from './key-names.ts'
 
 export function hasForgottenGapsFrom(partition: Partition, offset: number): boolean {
@@ -16,10 +16,10 @@ export function hasForgottenGapsFrom(partition: Partition, offset: number): bool
 }
 
 /** Returns the offset at which to cut so that at least `length` entries remain, or the first offset if there may be fewer. */
-export function offsetKeepingAtLeast({ partitions, asKey }: Stream, length: number): number {
-  const partition = partitions[0]!
+export function offsetKeepingAtLeast(stream: Stream, length: number): number {
+  const partition = stream.partitions[0]!
   const { forgotten } = partition.transactions
-  const known = [NO_FORGOTTEN_GAPS, asKey?.forgottenAtTrim ?? NO_FORGOTTEN_GAPS, forgotten]
+  const known = [NO_FORGOTTEN_GAPS, existingKeyState(stream)?.forgottenAtTrim ?? NO_FORGOTTEN_GAPS, forgotten]
   const fewestFrom = (offset: number) =>
     Math.max(...known.map(({ count, end }) => partition.countFrom(Math.max(offset, end)) - (forgotten.count - count)))
   return partition.offsetLeaving(length, fewestFrom)

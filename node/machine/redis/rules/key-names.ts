@@ -4,9 +4,10 @@
 
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
-import { type Due, Queue, type State, type Stream, settingOf, timerFor } from '../../state/state.ts'
+import { clearKeyTtl } from '../../delivery/transient.ts'
+import { Queue, type State, type Stream, timerFor } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
-import { KeyState } from '../state/key-state.ts'
+import { existingKeyState, KeyState } from '../state/key-state.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
   const store = streams.get(VALUE_STORE)
@@ -27,37 +28,15 @@ export function objectAt({ queues, streams }: State, name: string): Queue | Stre
 }
 
 /** Returns the Redis state of the queue or stream, and creates that state if it is missing. */
-export function keyStateOf(object: Queue | Stream): KeyState<Due> {
+export function keyStateOf(object: Queue | Stream): KeyState {
   const type = object instanceof Queue ? 'listExpiry' : 'streamExpiry'
   object.asKey ??= new KeyState(timerFor({ type, object }, object.id))
-  return object.asKey
+  return existingKeyState(object)!
 }
 
 /** The machine time at which the TTL of a list or a stream ends. Infinity: it has none. */
 export function keyExpiresMs(object: Queue | Stream | undefined): number {
   return object?.asKey?.expiry.atMs ?? Number.POSITIVE_INFINITY
-}
-
-export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void {
-  if (asKey !== undefined) timers.stop(asKey.expiry)
-}
-
-/** Keeps a queue that a push has created from being deleted when it is empty, as a declaration would. */
-export function makePermanent(state: State, queue: Queue): void {
-  queue.isTransient = false
-  if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
-}
-
-/**
- * Makes the lists permanent that another protocol publishes to. Unlike a push, a publish does not create its queue, so
- * the next message would be lost if the list were deleted.
- */
-export function keepListsForSender(state: State, queues: readonly Queue[]): void {
-  if (!state.rules.keepsSharedLists) return
-  for (const queue of queues) {
-    if (queue.isTransient) makePermanent(state, queue)
-    if (queue.asKey !== undefined) clearKeyTtl(state, queue)
-  }
 }
 
 /**
@@ -82,7 +61,7 @@ export function markSharedNames(state: State): void {
 
 /** Whether Redis commands have created or changed the queue or stream. */
 export function isUsedAsKey(object: Queue | Stream): boolean {
-  if (object instanceof Queue) return (object.pushedAt ?? object.asKey?.poppedAt) !== undefined
+  if (object instanceof Queue) return (object.pushedAt ?? existingKeyState(object)?.poppedAt) !== undefined
   const { defaults, partitions, redisGroups } = object
   return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || redisGroups.size > 0
 }

@@ -3,18 +3,17 @@
  * such state.
  */
 import type { ListEnd } from '../../../../wire/redis/operations.ts'
-import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
+import type { Due, Queue, RedisKey, Stream } from '../../state/state.ts'
 
 export const NO_FORGOTTEN_GAPS: { readonly count: number; readonly end: number } = { count: 0, end: 0 }
 
-export class KeyState<Due> {
+export class KeyState implements RedisKey {
   /**
    * A value has or had the same name, and no Redis command has written to the queue or stream since. So the key means
    * the value.
    */
   sharesName = false
-  /** Fires when the key's TTL ends. */
   readonly expiry: Timer<Due>
   /**
    * The user who set the TTL had the permission `manage`, so the stream expires even if groups or bindings depend on
@@ -23,11 +22,9 @@ export class KeyState<Due> {
   expiresInUse = false
   /** The end of the list at which the last pop from the queue's front took place. */
   poppedAt: ListEnd | undefined
-  /** Whether that pop moved its message to another list, from which a worker may give the message back. */
   wasPopAMove = false
   /** The number of messages that were pushed to the front of the list, for their order keys. */
   frontPushes = 0
-  /** The machine time until which the last XADD protects the stream from changes that would lock out Redis. */
   activeUntilMs = 0
   /** The stream's forgotten gaps, as an earlier trim has saved them (rules/forgotten-gaps.ts). */
   forgottenAtTrim = NO_FORGOTTEN_GAPS
@@ -37,7 +34,6 @@ export class KeyState<Due> {
   }
 }
 
-/** How long a list that a push has created stays while it is empty and unused. */
-export function idleListKeptMs(key: KeyState<unknown> | undefined): number {
-  return key?.wasPopAMove ? MOVED_LIST_KEPT_MS : IDLE_LIST_KEPT_MS
+export function existingKeyState(object: Queue | Stream | undefined): KeyState | undefined {
+  return object?.asKey as KeyState | undefined
 }

@@ -1,11 +1,8 @@
 /** The state of Redis's lists and streams in a checkpoint: entry ids, deleted entries, groups, expiry and blocked pops. */
+
 import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
-import { blockPop } from '../redis/rules/blocked-pops.ts'
-import { keyStateOf, objectAt } from '../redis/rules/key-names.ts'
-import { type PendingEntry, type RedisConsumer, RedisGroup } from '../redis/state/group.ts'
-import type { Queue, State, Stream } from '../state/state.ts'
-import { concat, type Found, flatMap, map } from './capture-steps.ts'
+import { concat, type Found, flatMap, map } from '../checkpoint/capture-steps.ts'
 import {
   byId,
   byName,
@@ -20,12 +17,17 @@ import {
   streamByName,
   text,
   timer,
-} from './columns.ts'
-import { type ChunkWriter, ensure, present } from './format.ts'
-import { progressColumns } from './kafka/groups.ts'
-import { ListRows, TABLE_WORK } from './rows.ts'
-import { partitionAt } from './streams/streams.ts'
-import { type Sections, table } from './table.ts'
+} from '../checkpoint/columns.ts'
+import { type ChunkWriter, ensure, present } from '../checkpoint/format.ts'
+import { ListRows, TABLE_WORK } from '../checkpoint/rows.ts'
+import { progressColumns } from '../checkpoint/streams/groups.ts'
+import { partitionAt } from '../checkpoint/streams/streams.ts'
+import { type Sections, table } from '../checkpoint/table.ts'
+import { blockPop } from '../lifecycle/blocked-pops.ts'
+import type { Queue, State, Stream } from '../state/state.ts'
+import { keyStateOf, objectAt } from './rules/key-names.ts'
+import { type PendingEntry, type RedisConsumer, RedisGroup } from './state/group.ts'
+import { groupsOf, groupTotalsOf } from './state/redis.ts'
 
 const entryId = converted(text, idText, (stored) => {
   ensure(isIdText(stored), 'an id of a message is invalid')
@@ -68,9 +70,10 @@ export const redisSections = {
     columns: { stream: streamByName, name: text, lastId: entryId, offset: optional(real, NEVER), ...progressColumns },
     rows: ({ state }) =>
       inGroups(state, ({ name, lastId, offset, progress }, stream) => [{ stream, name, lastId, offset, ...progress }]),
-    restore({ stream: { redisGroups }, name, lastId, offset, ...progress }, { state }) {
+    restore({ stream, name, lastId, offset, ...progress }, { state }) {
+      const redisGroups = groupsOf(stream)
       ensure(!redisGroups.has(name), 'a Redis group is there twice')
-      redisGroups.set(name, Object.assign(new RedisGroup(name, state.redisGroupTotals), { lastId, offset, progress }))
+      redisGroups.set(name, Object.assign(new RedisGroup(name, groupTotalsOf(state)), { lastId, offset, progress }))
     },
   }),
   readerConsumers: table({
@@ -80,7 +83,7 @@ export const redisSections = {
         map(consumers.values(), ({ name, seenMs, activeMs }) => ({ stream, group, name, seenMs, activeMs })),
       ),
     restore({ stream, group: groupName, name, seenMs, activeMs }) {
-      const group = present(stream.redisGroups.get(groupName), 'Redis group')
+      const group = present(groupsOf(stream).get(groupName), 'Redis group')
       ensure(!group.consumers.has(name), 'a consumer is there twice')
       group.addConsumer(name, seenMs, activeMs)
     },
@@ -92,7 +95,7 @@ export const redisSections = {
         return [new ListRows([stream.name, name], entries.length, (row) => entries[row]!, writePendingEntry)]
       }),
     restore(from, rows, into) {
-      const group = present(streamByName.read(from, into).redisGroups.get(from.text()), 'Redis group')
+      const group = present(groupsOf(streamByName.read(from, into)).get(from.text()), 'Redis group')
       let consumer: RedisConsumer | undefined
       for (let row = 0; row < rows; row++) {
         const name = from.text()
@@ -124,7 +127,7 @@ export const redisSections = {
       // The rows are sorted because a restore changes the position of the default dead-letter queue among the queues.
       objects.sort((a, b) => a.id - b.id)
       yield* map(objects, (object) => {
-        const key = object.asKey!
+        const key = keyStateOf(object)
         return { ...key, object, forgottenCount: key.forgottenAtTrim.count, forgottenEnd: key.forgottenAtTrim.end }
       })
     },
@@ -146,7 +149,7 @@ export const redisSections = {
 
 /** Finds rows in each Redis group of each stream. */
 function inGroups<R>({ streams }: State, rowsOf: (group: RedisGroup, stream: Stream) => Found<R>): Found<R> {
-  return flatMap(streams.values(), (stream) => flatMap(stream.redisGroups.values(), (group) => rowsOf(group, stream)))
+  return flatMap(streams.values(), (stream) => flatMap(groupsOf(stream).values(), (group) => rowsOf(group, stream)))
 }
 
 /** The name of the consumer is empty if it is the same as in the previous row. */

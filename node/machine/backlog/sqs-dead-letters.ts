@@ -3,10 +3,10 @@
  * messages may have been redriven or moved since. They are stored in the other lists of the backlog, so a checkpoint
  * does not store these indexes.
  */
-import { deadLetterKey } from '../../backlog/dead-letter-lists.ts'
-import { hasKey } from '../../backlog/keyed-messages.ts'
-import { type MessageRun, partOf } from '../../backlog/order-key.ts'
-import { ReadyLists } from '../../backlog/ready-lists.ts'
+import { deadLetterKey } from './dead-letter-lists.ts'
+import { hasKey } from './keyed-messages.ts'
+import { type MessageRun, partOf } from './order-key.ts'
+import { ReadyLists } from './ready-lists.ts'
 
 export class SqsDeadLetters {
   /** The messages by the `copyId` that each had in its source queue. */

@@ -4,22 +4,22 @@
  * even have been redriven. A late receipt has no effect on a message that the consumer of a session holds, or that a
  * stream has stored.
  */
-import { SettleOutcome } from '../../../../wire/frames/settle.ts'
-import { limits } from '../../../../wire/limits.ts'
-import { type DetachedSettlement, Unsettled } from '../../../../wire/model/detached.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import { handleOf } from '../../backlog/backlog.ts'
-import { withSqsReceive } from '../../backlog/message-metadata.ts'
-import { type MessageRun, withMetadata } from '../../backlog/order-key.ts'
-import { messageIn } from '../../backlog/single-message.ts'
-import { SINGLE_MESSAGE_WORK } from '../../base/constants.ts'
-import { deadLetterQueue } from '../../delivery/dead-letters.ts'
-import { startConsumer } from '../../lifecycle/consumers.ts'
-import { settleRun } from '../../lifecycle/settle-run.ts'
-import { type Located, locate, removeWaiting } from '../../lifecycle/single-messages.ts'
-import type { ApplyContext } from '../../state/apply-context.ts'
-import { type Consumer, type Queue, type State, settingOf } from '../../state/state.ts'
-import { copyId, forgetRequest, indexDelivery } from './receive.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { limits } from '../../../wire/limits.ts'
+import { type DetachedSettlement, Unsettled } from '../../../wire/model/detached.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { handleOf } from '../backlog/backlog.ts'
+import { withSqsReceive } from '../backlog/message-metadata.ts'
+import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import { messageIn } from '../backlog/single-message.ts'
+import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
+import { deadLetterQueue } from '../delivery/dead-letters.ts'
+import { copyId, forgetRequest, indexDelivery } from '../delivery/detached.ts'
+import { startConsumer } from '../lifecycle/consumers.ts'
+import { settleRun } from '../lifecycle/settle-run.ts'
+import { type Located, locate, removeWaiting } from '../lifecycle/single-messages.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 
 type Waiting = Exclude<Located, { is: 'in-flight' }>
 

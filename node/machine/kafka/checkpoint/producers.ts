@@ -1,27 +1,29 @@
-/** Kafka's producers and their transactions in a checkpoint, and the endpoints of adapters. */
+/** Kafka's producers and their transactions in a checkpoint. */
 
-import { openTransaction } from '../../kafka/rules/transactions.ts'
-import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../../kafka/state/producers.ts'
+import { concat, type Found, flatMap, map } from '../../checkpoint/capture-steps.ts'
+import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer } from '../../checkpoint/columns.ts'
+import { ensure, present } from '../../checkpoint/format.ts'
+import { readRuns, runRows } from '../../checkpoint/streams/runs.ts'
+import { type Sections, table } from '../../checkpoint/table.ts'
 import type { Due, State } from '../../state/state.ts'
 import type { LoggedRun } from '../../stream/tail.ts'
-import { concat, type Found, flatMap, map } from '../capture-steps.ts'
-import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer } from '../columns.ts'
-import { ensure, present } from '../format.ts'
-import { readRuns, runRows } from '../streams/runs.ts'
-import { type Sections, table } from '../table.ts'
+import { openTransaction } from '../rules/transactions.ts'
+import { kafkaOf } from '../state/kafka.ts'
+import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
 /** The runs of committed transactions have this number in place of a producer id. */
 const COMMITTED = -1
 
-const producerById = byId('producer', (id, { state }) => state.producers.get(id))
+const producerById = byId('producer', (id, { state }) => kafkaOf(state).producers.get(id))
 
 export const producerSections = {
   producerTimers: table({
     columns: { producerExpiry: timer, committedRelease: timer },
-    rows: ({ state }) => (state.producerExpiry.slot >= 0 || state.committedRelease.slot >= 0 ? [state] : []),
+    rows: ({ state }) =>
+      [kafkaOf(state)].filter((each) => each.producerExpiry.slot >= 0 || each.committedRelease.slot >= 0),
     restore({ producerExpiry, committedRelease }, { state }) {
-      state.timers.setNoLater(state.producerExpiry, producerExpiry)
-      state.timers.setNoLater(state.committedRelease, committedRelease)
+      state.timers.setNoLater(kafkaOf(state).producerExpiry, producerExpiry)
+      state.timers.setNoLater(kafkaOf(state).committedRelease, committedRelease)
     },
   }),
   producers: table({
@@ -39,9 +41,12 @@ export const producerSections = {
     },
     rows: ({ state }) => producersOf(state),
     restore({ user, name, id, timeoutAtMs, ...fields }, { state }) {
-      ensure(state.producers.get(id) === undefined && !state.producers.byName.has(name), 'a producer is there twice')
+      ensure(
+        kafkaOf(state).producers.get(id) === undefined && !kafkaOf(state).producers.byName.has(name),
+        'a producer is there twice',
+      )
       const producer = Object.assign(new Producer<Due>(id, user, name), fields)
-      state.producers.add(producer)
+      kafkaOf(state).producers.add(producer)
       if (Number.isFinite(timeoutAtMs)) openTransaction(state, producer, timeoutAtMs)
     },
   }),
@@ -60,7 +65,7 @@ export const producerSections = {
       ),
     restore({ partitionKey, producer, stream, epoch, ...batch }, { state }) {
       const known = producer.partitions.get(partitionKey)
-      if (known === undefined) state.producers.rows++
+      if (known === undefined) kafkaOf(state).producers.rows++
       producer.partitions.set(partitionKey, { stream, epoch, batches: [...(known?.batches ?? []), batch] })
     },
   }),
@@ -106,10 +111,10 @@ export const producerSections = {
           references,
         )
       yield* inTransactions(state, ({ held }, { id }) => [rowsOf(id, [...held])])
-      yield rowsOf(COMMITTED, [...state.producers.committed])
+      yield rowsOf(COMMITTED, [...kafkaOf(state).producers.committed])
     },
     restore(from, rows, into) {
-      const [{ producers }, id] = [into.state, from.number()]
+      const [{ producers }, id] = [kafkaOf(into.state), from.number()]
       for (const run of readRuns(from, rows, into)) {
         ensure(run.index !== 0, 'a transaction holds a marker')
         producers.heldMessages += run.count
@@ -118,14 +123,10 @@ export const producerSections = {
       }
     },
   },
-  endpoints: table({
-    columns: { protocol: text, node: text, address: text, bootId: integer, number: integer },
-    rows: ({ state }) => state.endpoints,
-    restore: (endpoint, { state }) => state.endpoints.put(endpoint),
-  }),
 } satisfies Sections
 
-function producersOf({ producers }: State): Iterable<Producer<Due>> {
+function producersOf(state: State): Iterable<Producer<Due>> {
+  const { producers } = kafkaOf(state)
   return concat(producers.plain.values(), producers.named.values())
 }
 
@@ -138,7 +139,8 @@ function inTransactions<R>(
 }
 
 /** Counts restored rows toward the limit for open transactions. Returns the producer's open transaction. */
-function countRows({ producers }: State, { transaction }: Producer<Due>, rows = 1): KafkaTransaction<Due> {
+function countRows(state: State, { transaction }: Producer<Due>, rows = 1): KafkaTransaction<Due> {
+  const { producers } = kafkaOf(state)
   producers.transactionRows += rows
   return present(transaction, 'transaction')
 }

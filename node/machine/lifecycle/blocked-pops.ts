@@ -4,8 +4,8 @@
  * message.
  */
 
-import { countUse } from '../../lifecycle/queue-expiry.ts'
-import { type Session, type State, timerFor } from '../../state/state.ts'
+import { type Session, type State, timerFor } from '../state/state.ts'
+import { countUse } from './queue-expiry.ts'
 
 export function blockPop(state: State, session: Session, names: readonly string[], untilMs: number): void {
   const { blockedPops, timers } = state

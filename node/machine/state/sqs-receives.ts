@@ -1,8 +1,8 @@
 /**
- * Indexes of the SQS receives of a queue (sqs/rules/receive.ts). They are derived from the consumers, so a checkpoint
+ * Indexes of the SQS receives of a queue (delivery/detached.ts). They are derived from the consumers, so a checkpoint
  * does not store them.
  */
-import { Heap } from '../../base/heap.ts'
+import { Heap } from '../base/heap.ts'
 
 export class SqsReceives<Receive extends { readonly id: number }> {
   /**

@@ -1,20 +1,26 @@
 /** Kafka's consumer groups in a checkpoint. Each protocol of a member has its own row, which bounds the size of rows. */
+
 import { consumerGroupStates } from '../../../../wire/model/consumer-group.ts'
-import { addKafkaGroup } from '../../kafka/rules/group-lifecycle.ts'
-import { NO_PROGRESS } from '../../stream/group-progress.ts'
-import { flatMap, map } from '../capture-steps.ts'
-import { allOf, byName, flag, integer, oneOf, optional, real, since, streamByName, text, timer } from '../columns.ts'
-import { ensure, present } from '../format.ts'
-import { type Sections, table } from '../table.ts'
+import { flatMap, map } from '../../checkpoint/capture-steps.ts'
+import {
+  allOf,
+  byName,
+  flag,
+  integer,
+  oneOf,
+  optional,
+  real,
+  streamByName,
+  text,
+  timer,
+} from '../../checkpoint/columns.ts'
+import { ensure, present } from '../../checkpoint/format.ts'
+import { progressColumns } from '../../checkpoint/streams/groups.ts'
+import { type Sections, table } from '../../checkpoint/table.ts'
+import { addKafkaGroup } from '../rules/group-lifecycle.ts'
+import { groupNamed, kafkaOf } from '../state/kafka.ts'
 
-const groupByName = byName('consumer group', (name, { consumerGroups }) => consumerGroups.byName.get(name))
-
-/** The columns of a `GroupProgress`. A committed offset and a Redis group end with them. */
-export const progressColumns = {
-  read: since(6, real, NO_PROGRESS.read),
-  missed: since(6, real, NO_PROGRESS.missed),
-  countedTo: since(6, integer, NO_PROGRESS.countedTo),
-}
+const groupByName = byName('consumer group', (name, state) => groupNamed(state, name))
 
 export const kafkaGroupSections = {
   consumerGroups: table({
@@ -25,13 +31,15 @@ export const kafkaGroupSections = {
       timer,
       disruptedMs: real,
     },
-    rows: ({ state: { consumerGroups } }) =>
-      map(consumerGroups.byName.values(), (group) => ({ ...group, disruptedMs: consumerGroups.disruptedMs })),
+    rows: ({ state }) => {
+      const { byName, disruptedMs } = kafkaOf(state).consumerGroups
+      return map(byName.values(), (group) => ({ ...group, disruptedMs }))
+    },
     restore({ name, creator, timer, disruptedMs, ...fields }, { state }) {
-      ensure(!state.consumerGroups.byName.has(name), 'a consumer group is there twice')
+      ensure(!kafkaOf(state).consumerGroups.byName.has(name), 'a consumer group is there twice')
       const group = Object.assign(addKafkaGroup(state, name, creator), fields)
       state.timers.set(group.timer, timer)
-      state.consumerGroups.disruptedMs = disruptedMs
+      kafkaOf(state).consumerGroups.disruptedMs = disruptedMs
     },
   }),
   consumerGroupMembers: table({
@@ -45,10 +53,11 @@ export const kafkaGroupSections = {
       ...allOf(['isJoining', 'mustSync', 'isPending'], flag),
     },
     rows: ({ state }) =>
-      flatMap(state.consumerGroups.byName.values(), (group) =>
+      flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
         map(group.everyone(), (member) => ({ ...member, group, isPending: group.pending.has(member.id) })),
       ),
-    restore({ group, isPending, ...member }, { state: { consumerGroups } }) {
+    restore({ group, isPending, ...member }, { state }) {
+      const { consumerGroups } = kafkaOf(state)
       const isKnown =
         consumerGroups.members.has(member.number) || group.members.has(member.id) || group.pending.has(member.id)
       ensure(!isKnown, 'a member of a consumer group is there twice')
@@ -58,12 +67,13 @@ export const kafkaGroupSections = {
   memberProtocols: table({
     columns: { name: text, metadata: text, member: integer },
     rows: ({ state }) =>
-      flatMap(state.consumerGroups.byName.values(), (group) =>
+      flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
         flatMap(group.everyone(), ({ number, protocols }) =>
           protocols.map((protocol) => ({ ...protocol, member: number })),
         ),
       ),
-    restore({ member: number, ...protocol }, { state: { consumerGroups } }) {
+    restore({ member: number, ...protocol }, { state }) {
+      const { consumerGroups } = kafkaOf(state)
       const member = present(consumerGroups.members.get(number), 'member of a consumer group')
       consumerGroups.setProtocols(member, [...member.protocols, protocol])
     },
@@ -78,7 +88,7 @@ export const kafkaGroupSections = {
       ...progressColumns,
     },
     rows: ({ state }) =>
-      flatMap(state.consumerGroups.byName.values(), (group) =>
+      flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
         flatMap(group.offsets, ([name, partitions]) =>
           map(partitions, ([partition, { offset, metadata, progress }]) => {
             return { group, stream: { name }, metadata, partition, offset, ...progress }
@@ -87,7 +97,7 @@ export const kafkaGroupSections = {
       ),
     restore({ group, stream, metadata, partition, offset, ...progress }, { state }) {
       present(stream.partitions[partition], 'partition')
-      state.consumerGroups.setOffset(group, { stream: stream.name, partition, offset, metadata }, progress)
+      kafkaOf(state).consumerGroups.setOffset(group, { stream: stream.name, partition, offset, metadata }, progress)
     },
   }),
 } satisfies Sections

@@ -1,23 +1,23 @@
 /**
- * The rules of SQS's ReceiveMessage (the command `take`). An SQS receive is a consumer whose deliveries are detached
- * from its session. While the receive waits, it belongs to its session. Once it has got its messages, it moves to
+ * Detached deliveries, which outlive the session that asked for them. SQS's ReceiveMessage (sqs/commands.ts) needs them,
+ * so such a consumer is an *SQS receive*. While the receive waits, it belongs to its session. Once it has got its messages, it moves to
  * `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead letters, queries and
  * checkpoints treat its deliveries like all others, and no connection affects them.
  */
-import { defaults, limits } from '../../../../wire/limits.ts'
-import type { ReceivedRow } from '../../../../wire/model/detached.ts'
-import { handleOf } from '../../backlog/backlog.ts'
-import { hasKey } from '../../backlog/keyed-messages.ts'
-import type { DeadLetterRecord, DeadLetterSource, MessageMetadata } from '../../backlog/message-metadata.ts'
-import { enqueuedAt, type MessageRun, numberOf } from '../../backlog/order-key.ts'
+import { defaults } from '../../../wire/limits.ts'
+import type { ReceivedRow } from '../../../wire/model/detached.ts'
+import { handleOf } from '../backlog/backlog.ts'
+import { hasKey } from '../backlog/keyed-messages.ts'
+import type { DeadLetterRecord, DeadLetterSource, MessageMetadata } from '../backlog/message-metadata.ts'
+import { enqueuedAt, type MessageRun, numberOf } from '../backlog/order-key.ts'
 import {
   INDEXED_DEAD_LETTERS_MAX,
   INDEXED_RECEIVE_MAX,
   MOVE_BACK_ATTEMPTS,
   UNORDERED_CONCURRENCY,
-} from '../../base/constants.ts'
-import type { Consumer, Queue, State } from '../../state/state.ts'
-import { sqsReceivesOf } from '../state/receives.ts'
+} from '../base/constants.ts'
+import { sqsReceivesOf } from '../state/sqs-receives.ts'
+import type { Consumer, Queue, State } from '../state/state.ts'
 
 export function detach(state: State, consumer: Consumer): void {
   const { id, session, open } = consumer
@@ -153,20 +153,6 @@ function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
     source = record.origin
   }
   return attempts
-}
-
-/**
- * Returns the earlier receive that a ReceiveMessage with this request id repeats. Returns undefined if there is none,
- * if it is too old, or if one of its deliveries has ended or was extended.
- */
-export function repeatedReceive(
-  { receivesByRequest, timeMs }: State,
-  queue: Queue,
-  requestId: string,
-): Consumer | undefined {
-  const receive = receivesByRequest.get(requestKey(queue, requestId))
-  if (receive === undefined || receive.open.size !== receive.nextDelivery - 1) return undefined
-  return timeMs < receive.open.startAt(receive.open.startRow) + limits.takeRepeatMs ? receive : undefined
 }
 
 export function rememberRequest({ receivesByRequest }: State, receive: Consumer): void {

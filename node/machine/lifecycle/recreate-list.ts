@@ -2,13 +2,13 @@
  * A list that a push has created is deleted when it is empty. A redrive of its dead letters creates the list again, as
  * a push would.
  */
-import { limits } from '../../../../wire/limits.ts'
-import type { MessageRun } from '../../backlog/order-key.ts'
-import { applySettings } from '../../lifecycle/apply-settings.ts'
-import { createQueue } from '../../lifecycle/queues.ts'
-import type { ApplyContext } from '../../state/apply-context.ts'
-import { quotaRejection } from '../../state/quotas.ts'
-import type { Queue } from '../../state/state.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { quotaRejection } from '../state/quotas.ts'
+import type { Queue } from '../state/state.ts'
+import { applySettings } from './apply-settings.ts'
+import { createQueue } from './queues.ts'
 
 /**
  * Call it if the dead letter's source queue is missing. Returns undefined if that queue was not created by a push, or

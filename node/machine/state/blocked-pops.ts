@@ -1,7 +1,7 @@
 /**
  * The blocked pops, such as BLPOP, that wait for a message. A session has at most one, and its lists need not exist.
  */
-import type { Timer } from '../../base/timers.ts'
+import type { Timer } from '../base/timers.ts'
 
 export interface BlockedPop<Due> {
   readonly names: Set<string>

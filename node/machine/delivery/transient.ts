@@ -1,0 +1,33 @@
+/**
+ * Redis's clients expect that a key disappears: a queue that a push has created is *transient*, and any queue or stream
+ * may have a TTL as a key. These functions end such an expiry when other work begins to rely on the queue or stream.
+ */
+import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../base/constants.ts'
+import { type Queue, type State, type Stream, settingOf } from '../state/state.ts'
+
+/** How long a transient queue stays while it is empty and unused. */
+export function idleListKeptMs({ asKey }: Queue): number {
+  return asKey?.wasPopAMove ? MOVED_LIST_KEPT_MS : IDLE_LIST_KEPT_MS
+}
+
+export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void {
+  if (asKey !== undefined) timers.stop(asKey.expiry)
+}
+
+/** Keeps a queue that a push has created from being deleted when it is empty, as a declaration would. */
+export function makePermanent(state: State, queue: Queue): void {
+  queue.isTransient = false
+  if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
+}
+
+/**
+ * Makes the lists permanent that another protocol publishes to. Unlike a push, a publish does not create its queue, so
+ * the next message would be lost if the list were deleted.
+ */
+export function keepListsForSender(state: State, queues: readonly Queue[]): void {
+  if (!state.rules.keepsSharedLists) return
+  for (const queue of queues) {
+    if (queue.isTransient) makePermanent(state, queue)
+    if (queue.asKey !== undefined) clearKeyTtl(state, queue)
+  }
+}

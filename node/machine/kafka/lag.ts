@@ -1,0 +1,42 @@
+/** The lag of Kafka groups. */
+import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
+import type { State, Stream } from '../state/state.ts'
+import { type GroupLags, missedAt } from '../stream/group-progress.ts'
+import type { KafkaGroup } from './state/groups.ts'
+import { kafkaOf } from './state/kafka.ts'
+
+export function kafkaLags(state: State): GroupLags {
+  const { byName } = kafkaOf(state).consumerGroups
+  return {
+    groups: byName.keys(),
+    streamsOf: (group) => byName.get(group)?.offsets.keys() ?? [],
+    statsOf: (group, stream) => statsOf(byName.get(group)!, state.streams.get(stream)!),
+  }
+}
+
+function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
+  const offsets = Array.from(group.offsets.get(stream.name)!, ([partition, { offset }]) => ({ partition, offset }))
+  offsets.sort((a, b) => a.partition - b.partition)
+  const unread = offsets.map(({ partition, offset }) =>
+    offset < 0 ? 0 : stream.partitions[partition]!.countFrom(offset),
+  )
+  let oldestMs = Number.POSITIVE_INFINITY
+  let [missed, read] = [0, 0]
+  for (const [partition, { offset, progress }] of group.offsets.get(stream.name)!) {
+    missed += missedAt(stream.partitions[partition]!, progress, offset)
+    read += progress.read
+    if (offset >= 0) oldestMs = Math.min(oldestMs, stream.partitions[partition]!.oldestMsFrom(offset))
+  }
+  return {
+    group: group.name,
+    stream: stream.name,
+    state: group.state,
+    members: group.members.size,
+    lag: unread.reduce((sum, count) => sum + count, 0),
+    unread,
+    missed,
+    read,
+    ...(Number.isFinite(oldestMs) && { oldestMs }),
+    offsets,
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * The table of what Kafka, Redis and SQS add to the machine. No other file of the core imports their folders (ADR 40).
+ * The core's own tables of commands, timers and checkpoint sections include the rows from here.
+ */
+import { kafkaGroupSections } from './kafka/checkpoint/groups.ts'
+import { producerSections } from './kafka/checkpoint/producers.ts'
+import { joinGroup, leaveGroup, syncGroup } from './kafka/commands/members.ts'
+import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } from './kafka/commands/producers.ts'
+import { kafkaLags } from './kafka/lag.ts'
+import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
+import { expireProducers } from './kafka/rules/idempotence.ts'
+import { offsetCommit, offsetDelete } from './kafka/rules/offsets.ts'
+import { applyHeartbeats, checkDeadlines, removeAllMembers } from './kafka/rules/rebalance.ts'
+import { forgetTransactionalIds, raiseEpoch, releaseCommitted } from './kafka/rules/transactions.ts'
+import { redisSections } from './redis/checkpoint.ts'
+import { expireKey } from './redis/commands/deletion.ts'
+import { redisLags } from './redis/lag.ts'
+import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
+import type { ApplyContext, TimerRules } from './state/apply-context.ts'
+import { State } from './state/state.ts'
+
+// The handlers of frames.
+export { applyProduce } from './kafka/produce.ts'
+export { noteDisruption as afterNodeDisruption } from './kafka/rules/rebalance.ts'
+
+// What the machine calls before the frames of each entry, when a node fails or starts, and at the upgrade to version 6.
+export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
+// Read access for the adapters.
+export { kafkaOf } from './kafka/state/kafka.ts'
+export { applyPipeline } from './redis/pipeline.ts'
+export { markSharedNames } from './redis/rules/key-names.ts'
+export { RedisView } from './redis/view.ts'
+
+export const protocolLags = [kafkaLags, redisLags]
+
+export const protocolSections = { ...kafkaGroupSections, ...producerSections, ...redisSections }
+
+export const protocolCommands = {
+  // Kafka
+  initProducer: { apply: initProducerId, machineVersion: 5 },
+  addToTransaction: { apply: addPartitionsOrOffsetsToTxn, machineVersion: 5 },
+  commitInTransaction: { apply: txnOffsetCommit, machineVersion: 5 },
+  endTransaction: { apply: endTxn, machineVersion: 5 },
+  joinConsumerGroup: { apply: joinGroup, machineVersion: 5 },
+  syncConsumerGroup: { apply: syncGroup, machineVersion: 5 },
+  leaveConsumerGroup: { apply: leaveGroup, machineVersion: 5 },
+  commitOffsets: { apply: offsetCommit, machineVersion: 5 },
+  deleteOffsets: { apply: offsetDelete, machineVersion: 5 },
+  deleteConsumerGroup: { apply: deleteGroup, machineVersion: 5 },
+  // SQS
+  take: { apply: receiveMessage, machineVersion: 5 },
+  settleDetached: { apply: deleteOrChangeVisibility, machineVersion: 5 },
+}
+
+export const protocolNodeCommands = { membersHeard: applyHeartbeats }
+
+export const protocolTimers = {
+  // Kafka
+  consumerGroup: (context, { group }) => checkDeadlines(context, group),
+  producerExpiry: ({ state }, _due, most) => expireProducers(state, most),
+  transactionTimeout: (context, { producer }) => raiseEpoch(context, producer),
+  committedRelease: (context, _due, most) => releaseCommitted(context, most),
+  // Redis
+  listExpiry: (context, { object }) => expireKey(context, object),
+  streamExpiry: (context, { object }) => expireKey(context, object),
+} satisfies Partial<TimerRules>
+
+export function createState(): State {
+  return new State()
+}
+
+/** Ends what the protocols keep for the clients of this cluster, when the state moves to another one. */
+export function forgetProtocolClients(context: ApplyContext): void {
+  removeAllMembers(context)
+  forgetTransactionalIds(context)
+}
