@@ -12,10 +12,11 @@ import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'
 import { bind, changeSettings } from './lifecycle/queues.ts'
+import { createState, kafkaOf } from './protocols.ts'
 import { ApplyContext } from './state/apply-context.ts'
 import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
-import { addStreamGroup, keepKeys, Queue, Session, State } from './state/state.ts'
+import { addStreamGroup, keepKeys, Queue, Session, type State } from './state/state.ts'
 
 /** The commands that create or change definitions. */
 const COMMANDS: readonly unknown[] = [
@@ -33,7 +34,7 @@ const COMMANDS: readonly unknown[] = [
 ] satisfies ControlCommand['type'][]
 
 export class DryRun {
-  readonly #copy = new State()
+  readonly #copy = createState()
   readonly #session: Session
 
   private constructor({ id, name, user }: Session) {
@@ -51,7 +52,7 @@ export class DryRun {
     copy.appliedIndex = state.appliedIndex
     copy.overrides.replaceAll([...state.overrides])
     for (const schedule of state.schedules) copy.schedules.set(schedule)
-    for (const { creator } of state.consumerGroups.byName.values()) copy.users.queues.add(creator, 1)
+    for (const { creator } of kafkaOf(state).consumerGroups.byName.values()) copy.users.queues.add(creator, 1)
     yield* copyUsers(state, copy)
     const stranger = new Session(0, '', 0, 0, 0)
     const queues = [...state.queues.values()]

@@ -27,17 +27,14 @@ import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
 import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
-import { removeAllMembers } from './kafka/rules/rebalance.ts'
-import { forgetTransactionalIds, releaseBeforePublishes } from './kafka/rules/transactions.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
+import { createState, forgetProtocolClients, markSharedNames, RedisView, releaseBeforePublishes } from './protocols.ts'
 import { definitionsOf } from './queries/definitions.ts'
-import { markSharedNames } from './redis/rules/key-names.ts'
-import { RedisView } from './redis/view.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
-import { State, type Totals } from './state/state.ts'
+import type { State, Totals } from './state/state.ts'
 import { QueuesView } from './views/queues.ts'
 import { RoutingView } from './views/routing.ts'
 import { SchedulesView } from './views/schedules.ts'
@@ -56,7 +53,7 @@ function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
 
 export class Machine {
   readonly #group: number
-  #state = new State()
+  #state = createState()
   #lastStep: ApplyContext | undefined
   readonly queues = new QueuesView(() => this.#state)
   readonly streams = new StreamsView(() => this.#state)
@@ -259,9 +256,8 @@ export class Machine {
         endConsumer(state, consumer, { keepsQueue: true })
     }
     for (const session of [...state.sessions.values()]) closeSession(context, session, 'closed')
-    removeAllMembers(context)
     state.maySeal = false
-    forgetTransactionalIds(context)
+    forgetProtocolClients(context)
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first

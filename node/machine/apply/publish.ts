@@ -26,8 +26,7 @@ import {
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
-import { applyProduce } from '../kafka/produce.ts'
-import { applyPipeline } from '../redis/pipeline.ts'
+import { applyPipeline, applyProduce } from '../protocols.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
@@ -42,12 +41,13 @@ import {
   isSequence,
   type Rejection,
   rejectFrame,
+  rejectTransaction,
   retainOutcome,
   sendOutcome,
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
 import { positionOf, reportOffsets } from './receipts.ts'
-import { applyTransaction, rejectTransaction } from './transaction.ts'
+import { applyTransaction } from './transaction.ts'
 
 /**
  * Applies each message of a frame separately. A repeated message is skipped, and a message with an invalid topic is

@@ -6,6 +6,7 @@
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { GroupStats, StreamCounts, StreamCursor } from '../../../wire/model/stream.ts'
 import { lastOffsetOf } from '../delivery/key-writes.ts'
+import { kafkaOf } from '../protocols.ts'
 import { consumerGroupStats } from '../queries/consumer-groups.ts'
 import { planCopies } from '../queries/dead-letter-copies.ts'
 import { groupStatsOf, planFeed } from '../queries/groups.ts'
@@ -114,20 +115,22 @@ export class StreamGroupsView extends View {
 export class ConsumerGroupsView extends View {
   readonly stats = this.query(consumerGroupStats)
   /** The machine time of the last heartbeat of the member with this number. Undefined if there is no such member. */
-  readonly memberHeardMs = this.query((state, number: number) => state.consumerGroups.members.get(number)?.heardMs)
+  readonly memberHeardMs = this.query(
+    (state, number: number) => kafkaOf(state).consumerGroups.members.get(number)?.heardMs,
+  )
 
   get(name: string): KafkaGroupView | undefined {
-    return this.state.consumerGroups.byName.get(name)
+    return kafkaOf(this.state).consumerGroups.byName.get(name)
   }
 
   /** All groups, in the order in which they were made. */
   all(): IterableIterator<KafkaGroupView> {
-    return this.state.consumerGroups.byName.values()
+    return kafkaOf(this.state).consumerGroups.byName.values()
   }
 
   /** Whether an open Kafka transaction has an offset of the group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean {
     const id = this.state.streams.get(stream)?.id
-    return id !== undefined && this.state.producers.isCommitting(group, stream, id, partition)
+    return id !== undefined && kafkaOf(this.state).producers.isCommitting(group, stream, id, partition)
   }
 }

@@ -9,8 +9,9 @@ import { publishedNumber } from '../../../node/machine/backlog/order-key.ts'
 import { markDirty } from '../../../node/machine/delivery/dispatch.ts'
 import { messagePosition } from '../../../node/machine/entry/entry.ts'
 import { CheckpointReader, type Effect, Machine, type RestoredState } from '../../../node/machine/index.ts'
+import { createState } from '../../../node/machine/protocols.ts'
 import { ApplyContext } from '../../../node/machine/state/apply-context.ts'
-import { Queue, State } from '../../../node/machine/state/state.ts'
+import { Queue, type State } from '../../../node/machine/state/state.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -40,9 +41,9 @@ function adopt(machine: Machine, state: State): State {
  * A world whose messages can be moved. Its twin does the same, and is restored from a checkpoint when the test says so.
  */
 class MovingWorld extends World {
-  readonly #state = adopt(this.machine, new State())
+  readonly #state = adopt(this.machine, createState())
   readonly #twin = new Machine()
-  #twinState = adopt(this.#twin, new State())
+  #twinState = adopt(this.#twin, createState())
 
   constructor() {
     super()
@@ -161,7 +162,7 @@ describe('a message that moved behind newer ones', () => {
 
 it('a checkpoint of machine version 3, which has no order keys, throws instead of dropping one', () => {
   const machine = new Machine()
-  const state = adopt(machine, new State())
+  const state = adopt(machine, createState())
   const queue = new Queue(1, 'q', true, undefined)
   queue.backlog.append({
     index: 1,
@@ -176,7 +177,7 @@ it('a checkpoint of machine version 3, which has no order keys, throws instead o
 })
 
 it('order numbers of an entry increase as its messages are enqueued, by a publish or otherwise', () => {
-  const step = new ApplyContext(new State(), 7)
+  const step = new ApplyContext(createState(), 7)
   const numbers = [step.nextOrderKey(3).orderNumber + 2]
   for (step.frame = 0; step.frame < 4096; step.frame += 455) {
     for (const i of [0, limits.frameMessagesMax - 1]) numbers.push(publishedNumber(messagePosition(step.frame, i)))

@@ -26,7 +26,7 @@ export const mutations: readonly Mutation[] = [
     'const isCommitted = false',
   ]),
   mutate('restore no committed offset from a checkpoint', 'a group keeps its committed offset', [
-    'node/machine/checkpoint/kafka/groups.ts',
+    'node/machine/kafka/checkpoint/groups.ts',
     '{ stream: stream.name, partition, offset, metadata }',
     '{ stream: stream.name, partition, offset: 0, metadata }',
   ]),

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { CheckpointReader } from '../../../../node/machine/index.ts'
 import { checkCommit, storeOffsets } from '../../../../node/machine/kafka/rules/offsets.ts'
+import { kafkaOf } from '../../../../node/machine/protocols.ts'
 import { ApplyContext } from '../../../../node/machine/state/apply-context.ts'
 import type { KafkaGroupCommand } from '../../../../wire/model/consumer-group.ts'
 import { brokenInvariants } from '../../invariants/invariants.ts'
@@ -154,7 +155,7 @@ describe('committed offsets', () => {
     expect([check('a', 0), check('b', 1)]).toMatchObject([{ code: 'StaleGeneration' }, { code: 'UnknownMember' }])
 
     storeOffsets(new ApplyContext(state, 99), 'new', [stored, { ...stored, partition: 1, streamId: 1 }])
-    expect([...state.consumerGroups.byName.get('new')!.offsets.get('s')!]).toMatchObject([
+    expect([...kafkaOf(state).consumerGroups.byName.get('new')!.offsets.get('s')!]).toMatchObject([
       [0, { offset: 3, metadata: 'm' }],
     ])
     expect(brokenInvariants(state)).toEqual([])
