@@ -27,8 +27,8 @@ const policy = [
 interface BuiltFile {
   readonly type: string
   readonly bytes: Buffer
-  /** The compressed bytes. */
-  readonly gzip: Buffer
+  /** The compressed bytes. The first request for them makes them, so that the start of a node does not wait. */
+  gzip?: Buffer
   readonly hash: string
 }
 
@@ -42,7 +42,7 @@ export class Dashboard {
       if (type === undefined) continue
       const bytes = readFileSync(path.join(folder, name))
       const hash = createHash('sha256').update(bytes).digest('base64url')
-      this.#files.set(name, { type, bytes, gzip: gzipSync(bytes), hash })
+      this.#files.set(name, { type, bytes, hash })
     }
   }
 
@@ -70,12 +70,14 @@ export class Dashboard {
 function sendFile(
   request: IncomingMessage,
   response: ServerResponse,
-  { type, bytes, gzip, hash }: BuiltFile,
+  file: BuiltFile,
   caching: string,
   vary = 'Accept-Encoding',
 ): void {
   const acceptsGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(String(request.headers['accept-encoding'] ?? ''))
-  const body = acceptsGzip ? gzip : bytes
+  const { type, bytes, hash } = file
+  if (acceptsGzip) file.gzip ??= gzipSync(bytes)
+  const body = acceptsGzip ? file.gzip! : bytes
   const etag = acceptsGzip ? `"${hash}-gzip"` : `"${hash}"`
   const known = request.headers['if-none-match']?.split(',').map((each) => each.trim().replace(/^W\//, ''))
   const isKnown = known?.includes(etag) ?? false
