@@ -2,7 +2,7 @@
  * Completes an SNS envelope when it is received. Two fields cannot be stored in it: `UnsubscribeURL` differs between
  * the queues that share the stored message, and `SequenceNumber` is known only after the commit.
  */
-import { z } from 'zod'
+import * as z from 'zod'
 import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'

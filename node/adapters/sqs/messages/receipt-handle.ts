@@ -3,7 +3,7 @@
  * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
