@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { type Client, connect, type QueueStats } from '../../client/index.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePortRow, freePorts, realDiskFolder } from '../support/place.ts'
-import { CliProcess, runCli } from './run-cli.ts'
+import { CliProcess, runCli, runCliInOwnProcess } from './run-cli.ts'
 
 const NODES = 3
 let data: string
@@ -102,7 +102,7 @@ describe('meshmq pub and sub', () => {
     await consumed('greeted')
     await consumed('greeted-json')
     const options = ['--json-body', '--header', 'tenant=acme', '--key', 'acme', '--priority', '9']
-    const published = await mesh('pub', 'greetings.world', '{"hello":"you"}', ...options)
+    const published = await start(['pub', 'greetings.world', '{"hello":"you"}', ...options]).ended()
     expect([published.code, published.stderr]).toEqual([0, ''])
     expect(published.stdout).toMatch(/^published \S+\n$/)
 
@@ -228,7 +228,7 @@ describe('meshmq pub and sub', () => {
   it('take the body from standard input as it is', async () => {
     const subscriber = start(['sub', 'stdin.test', '--count', '1', '--queue', 'stdin'])
     await consumed('stdin')
-    expect((await runCli(['pub', 'stdin.test', '-'], { input: 'two\nlines', environment })).code).toBe(0)
+    expect((await runCliInOwnProcess(['pub', 'stdin.test', '-'], { input: 'two\nlines', environment })).code).toBe(0)
     expect((await subscriber.ended()).stdout).toBe('stdin.test two\nlines\n')
   })
 
@@ -245,7 +245,7 @@ describe('meshmq pub and sub', () => {
   it('carry a file that is no text, byte by byte', async () => {
     await emptyQueue('files', 'files')
     const image = Uint8Array.from({ length: 1_000 }, (_, i) => (i * 7) % 256)
-    expect((await runCli(['pub', 'files', '-'], { input: image, environment })).code).toBe(0)
+    expect((await runCliInOwnProcess(['pub', 'files', '-'], { input: image, environment })).code).toBe(0)
     const [message] = await client.queue('files').receive()
     expect(Uint8Array.from(message!.body)).toEqual(image)
     await message!.nack()
@@ -255,7 +255,7 @@ describe('meshmq pub and sub', () => {
   it('make each line a message, and name the line that is wrong', async () => {
     await emptyQueue('lines', 'lines')
     const input = '{"n":1}\r\n\n{"n":2}\nnope\n{"n":3}'
-    const { code, stderr } = await runCli(['pub', 'lines', '--lines', '-j'], { input, environment })
+    const { code, stderr } = await runCliInOwnProcess(['pub', 'lines', '--lines', '-j'], { input, environment })
     expect(code).toBe(2)
     expect(stderr).toMatch(/standard input, line 4 is not valid JSON: .*; 2 messages were published before\n$/)
     const messages = await client.queue('lines').receive({ max: 10 })
@@ -325,8 +325,7 @@ describe('meshmq request and reply', () => {
   })
 })
 
-/** A test runs up to nine commands, each in a process of its own. Together they take 15 s on a busy machine. */
-describe('meshmq queue and cluster', { timeout: 60_000 }, () => {
+describe('meshmq queue and cluster', () => {
   it('list queues as a table and as JSON', async () => {
     await emptyQueue('listed', 'listed.topic')
     await mesh('pub', 'listed.topic', 'x', '--count', '7')

@@ -1,4 +1,4 @@
-/** Runs the command line as users do: in a process of its own, from the bundle that global-setup.ts makes. */
+/** Runs the command line in child processes, from the bundle that global-setup.ts makes. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -6,6 +6,9 @@ import os from 'node:os'
 import path from 'node:path'
 import { inject } from 'vitest'
 import { perFile } from '../support/per-file.ts'
+import { type CliResult, runInReusedProcess } from './reused-process.ts'
+
+export type { CliResult }
 
 const configHome = perFile(
   () => mkdtempSync(path.join(os.tmpdir(), 'meshmq-cli-')),
@@ -20,12 +23,12 @@ export const terminalOutput = {
   NODE_OPTIONS: '--import=data:text/javascript,process.stdout.isTTY=true;process.stdout.columns=80',
 }
 
-export interface CliResult {
-  readonly code: number | null
-  readonly stdout: string
-  readonly stderr: string
+function environmentWith(variables: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
+  // XDG_CONFIG_HOME hides the developer's own saved contexts.
+  return { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: configHome(), ...variables }
 }
 
+/** A command in a process of its own, as users run it. */
 export class CliProcess {
   readonly child: ChildProcess
   stdout = ''
@@ -33,8 +36,7 @@ export class CliProcess {
 
   constructor(args: readonly string[], environment: Readonly<Record<string, string>> = {}, file = program) {
     this.child = spawn(process.execPath, [file, ...args], {
-      // XDG_CONFIG_HOME hides the developer's own saved contexts.
-      env: { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: configHome(), ...environment },
+      env: environmentWith(environment),
       stdio: ['pipe', 'pipe', 'pipe'],
     })
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
@@ -66,10 +68,30 @@ export class CliProcess {
   }
 }
 
-export function runCli(
-  args: readonly string[],
-  options: { input?: string | Uint8Array; environment?: Readonly<Record<string, string>> } = {},
-): Promise<CliResult> {
+interface RunOptions {
+  readonly input?: string | Uint8Array
+  readonly environment?: Readonly<Record<string, string>>
+}
+
+/** These commands start nodes, or end their process by themselves. */
+const OWN_PROCESS_COMMANDS = ['start', 'dev', 'chaos', 'completion']
+
+/**
+ * Runs a command to its end. Most commands run in a process that is used again (reused-process.ts). With
+ * `MESHMQ_RUNS=all`, as in `npm run check:full`, each has a process of its own.
+ */
+export function runCli(args: readonly string[], options: RunOptions = {}): Promise<CliResult> {
+  // Node reads these variables only when it starts.
+  const configuresNode = Object.keys(options.environment ?? {}).some((name) => /^(NODE_|TZ$|LANG$|LC_)/.test(name))
+  if (configuresNode || OWN_PROCESS_COMMANDS.includes(args[0]!) || process.env.MESHMQ_RUNS === 'all') {
+    return runCliInOwnProcess(args, options)
+  }
+  const environment = environmentWith(options.environment)
+  return runInReusedProcess(program, { args, environment, input: options.input ?? '' })
+}
+
+/** Runs a command to its end in a new process. For tests of the process itself: its start, its pipes and its end. */
+export function runCliInOwnProcess(args: readonly string[], options: RunOptions = {}): Promise<CliResult> {
   const process = new CliProcess(args, options.environment)
   process.child.stdin!.end(options.input ?? '')
   return process.ended()
