@@ -6,7 +6,7 @@ import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
 import { TESTED_NODE_MAJORS } from '../../node/cli/process/heap-headroom.ts'
-import { get, isReady } from '../support/admin.ts'
+import { get, HTTP_POLL_MS, isReady } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { CliProcess, runCli } from './run-cli.ts'
@@ -36,7 +36,11 @@ function nodeArgs(...more: string[]): string[] {
 async function startReady(args: readonly string[], environment: Record<string, string> = {}): Promise<CliProcess> {
   const node = new CliProcess(args, environment)
   running.push(node)
-  await eventually(() => isReady(url), { withinMs: 30_000, what: `the node is ready: ${node.stderr}` })
+  await eventually(() => isReady(url), {
+    withinMs: 30_000,
+    pollMs: HTTP_POLL_MS,
+    what: `the node is ready: ${node.stderr}`,
+  })
   return node
 }
 

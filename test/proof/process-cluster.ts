@@ -8,7 +8,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { NodeOptions } from '../../node/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { agreedLeader, agreedState, isReady, requestUpgrade, statusOf } from '../support/admin.ts'
+import { agreedLeader, agreedState, HTTP_POLL_MS, isReady, requestUpgrade, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { packedBin } from './packed.ts'
@@ -61,8 +61,10 @@ export class NodeProcess {
   start(): void {
     if (this.#child !== undefined) throw new Error(`${this.id} runs already`)
     const args = ['--import', movableClock, this.bin ?? packedBin(), 'start', '--config', this.#config]
+    // The developer's variables must not configure the node. Some, such as NODE_EXTRA_CA_CERTS, also slow its start.
+    const env = { PATH: process.env.PATH }
     // The IPC channel closes when the parent is gone, so an aborted test leaves no node behind.
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     this.#child = child
     for (const stream of [child.stdout, child.stderr]) {
       stream!.setEncoding('utf8').on('data', (text: string) => {
@@ -179,7 +181,7 @@ export class ProcessCluster {
       if (this.nodes.some(({ unexpectedExit }) => unexpectedExit !== undefined)) return true
       return (await Promise.all(this.running.map(({ url }) => isReady(url)))).every(Boolean)
     }
-    await eventually(isSettled, { withinMs: READY_MS, what })
+    await eventually(isSettled, { withinMs: READY_MS, what, pollMs: HTTP_POLL_MS })
     this.#throwUnexpectedExit()
   }
 

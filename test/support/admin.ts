@@ -7,6 +7,9 @@ import { eventually } from './eventually.ts'
 /** The CA certificates that requests to `wss://` nodes trust, in PEM. */
 export const trusted: string[] = []
 
+/** The pause between two checks that send HTTP requests. Each request takes milliseconds of CPU time on both sides. */
+export const HTTP_POLL_MS = 50
+
 /** `url` is the node's WebSocket URL. */
 export function get(url: string, path: string, headers: Record<string, string> = {}): Promise<Response> {
   return send(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
@@ -62,7 +65,7 @@ export function agreedLeader(urls: readonly string[]): Promise<string> {
       const leaders = new Set((await Promise.all(urls.map((url) => statusOf(url)))).map(({ leader }) => leader))
       return leaders.size === 1 ? [...leaders][0] : undefined
     },
-    { what: `the nodes at ${urls.join(', ')} agree on a leader` },
+    { what: `the nodes at ${urls.join(', ')} agree on a leader`, pollMs: HTTP_POLL_MS },
   )
 }
 

@@ -8,10 +8,9 @@ export interface EventuallyOptions {
   readonly withinMs?: number
   /** A description of the condition, for the error message. */
   readonly what?: string
+  /** Milliseconds between two checks. Default 10. A costly check should leave more CPU time to the work that it awaits. */
+  readonly pollMs?: number
 }
-
-/** Milliseconds between two checks. */
-const POLL_MS = 10
 
 /**
  * Resolves with the first value of `check` that is neither undefined, null nor false. A throw counts as "not yet". The
@@ -19,7 +18,7 @@ const POLL_MS = 10
  */
 export async function eventually<T>(
   check: () => T | Promise<T>,
-  { withinMs = 60_000, what = check.toString() }: EventuallyOptions = {},
+  { withinMs = 60_000, what = check.toString(), pollMs = 10 }: EventuallyOptions = {},
 ): Promise<Exclude<T, undefined | null | false>> {
   const deadline = performance.now() + withinMs
   let cause: unknown
@@ -34,6 +33,6 @@ export async function eventually<T>(
       cause = error
     }
     if (performance.now() >= deadline) throw new Error(`not within ${withinMs} ms: ${what}`, { cause })
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+    await new Promise((resolve) => setTimeout(resolve, pollMs))
   }
 }
