@@ -2,6 +2,7 @@
  * The table of what Kafka, Redis and SQS add to the machine. No other file of the core imports their folders (ADR 40).
  * The core's own tables of commands, timers and checkpoint sections include the rows from here.
  */
+
 import { kafkaGroupSections } from './kafka/checkpoint/groups.ts'
 import { producerSections } from './kafka/checkpoint/producers.ts'
 import { joinGroup, leaveGroup, syncGroup } from './kafka/commands/members.ts'
@@ -9,12 +10,16 @@ import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } 
 import { kafkaLags } from './kafka/lag.ts'
 import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
 import { expireProducers } from './kafka/rules/idempotence.ts'
-import { offsetCommit, offsetDelete } from './kafka/rules/offsets.ts'
+import { forgetOffsetsOf, offsetCommit, offsetDelete } from './kafka/rules/offsets.ts'
 import { applyHeartbeats, checkDeadlines, removeAllMembers } from './kafka/rules/rebalance.ts'
 import { forgetTransactionalIds, raiseEpoch, releaseCommitted } from './kafka/rules/transactions.ts'
+import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
 import { redisLags } from './redis/lag.ts'
+import { markSharedName } from './redis/rules/key-names.ts'
+import { RedisGroupTotals } from './redis/state/group.ts'
+import { groupsOf } from './redis/state/redis.ts'
 import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
 import type { ApplyContext, TimerRules } from './state/apply-context.ts'
 import { State } from './state/state.ts'
@@ -58,7 +63,7 @@ export const protocolTimers = {
   // Kafka
   consumerGroup: (context, { group }) => checkDeadlines(context, group),
   producerExpiry: ({ state }, _due, most) => expireProducers(state, most),
-  transactionTimeout: (context, { producer }) => raiseEpoch(context, producer),
+  transactionTimeout: (context, { producer }) => raiseEpoch(context, kafkaOf(context.state).producers.get(producer)!),
   committedRelease: (context, _due, most) => releaseCommitted(context, most),
   // Redis
   listExpiry: (context, { object }) => expireKey(context, object),
@@ -66,7 +71,16 @@ export const protocolTimers = {
 } satisfies Partial<TimerRules>
 
 export function createState(): State {
-  return new State()
+  const redis = new RedisGroupTotals()
+  return new State({
+    kafka: new KafkaState(),
+    redis,
+    afterCreation: markSharedName,
+    beforeDeletion(state, stream) {
+      forgetOffsetsOf(state, stream)
+      for (const group of groupsOf(stream).values()) redis.count(group, -1)
+    },
+  })
 }
 
 /** Ends what the protocols keep for the clients of this cluster, when the state moves to another one. */

@@ -15,10 +15,12 @@ interface Area {
   /** Names of the areas that its files may import, besides itself. */
   readonly may: readonly string[]
   /**
-   * Its subfolders and files, lowest first: each may import only those before it. `+` joins places into one
-   * layer, and `.` stands for everything that is not listed. The longest match decides.
+   * Its subfolders and files, lowest first: each may import only those before it. `.` stands for everything that
+   * is not listed. The longest match decides.
    */
   readonly layers?: readonly string[]
+  /** A subfolder in `layers` → the only other layer that may import it. */
+  readonly onlyImporter?: Readonly<Record<string, string>>
   /** Package → the files and folders of this area that may import it. `node` stands for Node's built-ins. */
   readonly packages?: Readonly<Record<string, readonly string[]>>
   /** A single file of another area → the files and folders of this area that may import it, as an exception. */
@@ -92,10 +94,14 @@ export const areas: readonly Area[] = [
     name: 'machine',
     folder: 'node/machine',
     may: ['wire'],
-    layers: words(
-      'base entry backlog stream kafka/state+redis/state+state+routing+delivery+lifecycle+queries+checkpoint+commands+' +
-        'kafka+redis+sqs+protocols.ts apply .',
-    ),
+    layers: [
+      ...words('base entry backlog stream state routing delivery lifecycle queries checkpoint commands'),
+      ...words('kafka redis sqs protocols.ts'),
+      // These files combine the core's rows with those of the protocols.
+      ...words('queries/consumer-groups.ts commands/table.ts checkpoint/sections.ts'),
+      ...words('checkpoint/checkpoint.ts checkpoint/reader.ts checkpoint/state-hash.ts apply .'),
+    ],
+    onlyImporter: { kafka: 'protocols.ts', redis: 'protocols.ts', sqs: 'protocols.ts' },
     index: 'node/machine/index.ts',
   },
   { name: 'auth', folder: 'node/auth', may: words('raft wire base logging'), packages: { node: ['node/auth'] } },
@@ -278,11 +284,13 @@ function fileProblem(source: Source, file: string, table: readonly Area[]): stri
   return undefined
 }
 
-function layerProblem({ folder, layers = [] }: Area, importer: string, imported: string): string | undefined {
-  const places = layers.flatMap((layer) => layer.split('+').map((place) => ({ place, layer })))
-  places.sort((a, b) => b.place.length - a.place.length)
-  const layerOf = (file: string) => places.find(({ place }) => isIn(file, `${folder}/${place}`))?.layer ?? '.'
+function layerProblem({ folder, layers = [], onlyImporter = {} }: Area, importer: string, imported: string) {
+  const longestFirst = [...layers].sort((a, b) => b.length - a.length)
+  const layerOf = (file: string) => longestFirst.find((layer) => isIn(file, `${folder}/${layer}`)) ?? '.'
   const [from, to] = [layerOf(importer), layerOf(imported)]
+  if (from !== to && from !== (onlyImporter[to] ?? from)) {
+    return `only ${folder}/${onlyImporter[to]} may import ${folder}/${to}`
+  }
   return layers.indexOf(to) > layers.indexOf(from) ? `${folder}/${to} is above ${folder}/${from}` : undefined
 }
 

@@ -29,8 +29,6 @@ import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOut
 import type { Route, Session } from '../state/state.ts'
 import { positionOf } from './receipts.ts'
 
-export { rejectTransaction }
-
 /** A validated message of the transaction. */
 interface Validated {
   readonly routed: Route

@@ -8,13 +8,14 @@
 
 import { InvariantError } from '../base/invariant-error.ts'
 import type { LiveEntrySet } from '../entry/live-messages.ts'
+import { createState } from '../protocols.ts'
 import type { State } from '../state/state.ts'
 import { CheckpointFormatError, ChunkReader, mayFollow, present, Section } from './format.ts'
 import { Restoration } from './restore.ts'
 import { finishRestoration, sections } from './sections.ts'
 
 export class CheckpointReader {
-  readonly #restoration = new Restoration()
+  readonly #restoration = new Restoration(createState())
   #chunks = 0
   #rows = 0
   #section = 0

@@ -8,7 +8,7 @@
 import type { PatternRight } from '../../../wire/model/permissions.ts'
 import type { Burst } from '../base/rate-limiter.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
-import { type BootState, type Consumer, type Queue, type Session, State, type Stream } from '../state/state.ts'
+import type { BootState, Consumer, Queue, Session, State, Stream } from '../state/state.ts'
 import type { StoredUser } from '../state/users.ts'
 
 type Patterns = { [R in PatternRight]?: string[] }
@@ -21,7 +21,7 @@ export interface RestoredUser {
 }
 
 export class Restoration {
-  readonly state = new State()
+  readonly state: State
   readonly references = new LiveEntrySet()
   /** The number of the Raft group. */
   group = 0
@@ -41,4 +41,8 @@ export class Restoration {
   readonly delayTimers = new Map<Stream, Readonly<Record<keyof Stream['delays'], number>>>()
   /** The number of messages that were restored into queues. */
   copies = 0
+
+  constructor(emptyState: State) {
+    this.state = emptyState
+  }
 }

@@ -11,7 +11,6 @@ import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
-import { markSharedName } from '../redis/rules/key-names.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import { AbsentQueue } from '../state/exchanges.ts'
@@ -30,7 +29,7 @@ export function createQueue(
 ): Queue {
   const queue = new Queue(id, name, durable, owner)
   context.state.queues.set(name, queue)
-  markSharedName(context.state, queue)
+  context.state.protocols.afterCreation(context.state, queue)
   owner?.exclusiveQueues.add(queue)
   if (context.state.rules.hasQuotas) queue.creator = user
   context.state.users.queues.add(queue.creator, 1)

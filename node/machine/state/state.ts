@@ -26,9 +26,6 @@ import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
-import { type KafkaGroupDue, KafkaGroups } from '../kafka/state/groups.ts'
-import { type Producer, Producers } from '../kafka/state/producers.ts'
-import { type RedisGroup, RedisGroupTotals } from '../redis/state/group.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, DelayedSum, delayedRuns } from '../stream/delayed-runs.ts'
@@ -60,17 +57,18 @@ export type Due =
   | { readonly type: 'resumption'; readonly queue: Queue }
   | { readonly type: 'throttle'; readonly queue: Queue }
   | { readonly type: 'dedup' }
-  | KafkaGroupDue
   | { readonly type: 'results'; readonly queue: Queue }
   | { readonly type: 'schedule'; readonly queue: Queue }
   | { readonly type: 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
   | { readonly type: 'streamAge'; readonly stream: Stream }
+  | { readonly type: 'popTimeout'; readonly session: Session }
+  // The rules of these are in protocols.ts.
   | { readonly type: 'listExpiry'; readonly object: Queue | Stream }
   | { readonly type: 'streamExpiry'; readonly object: Queue | Stream }
-  | { readonly type: 'popTimeout'; readonly session: Session }
+  | { readonly type: 'consumerGroup'; readonly group: string }
   | { readonly type: 'producerExpiry' }
-  | { readonly type: 'transactionTimeout'; readonly producer: Producer<Due> }
+  | { readonly type: 'transactionTimeout'; readonly producer: number }
   | { readonly type: 'committedRelease' }
 
 /** Timers that are due at the same time run in this order. Add new kinds at the end. */
@@ -597,8 +595,8 @@ export class Stream {
   deadLetterOf = 0
   /** The stream groups that read this stream, in the order of their ids. */
   readonly groups = new Set<StreamGroup>()
-  /** The Redis groups by name, in the order of their creation. They read the stream's first partition. */
-  readonly redisGroups = new Map<string, RedisGroup>()
+  /** The Redis groups by name, in the order of their creation. The core uses only the names (redis/state/redis.ts). */
+  readonly redisGroups = new Map<string, unknown>()
   asKey: RedisKey | undefined
   kind: StreamKind = 'plain'
   /** The most keys that a keyed stream or a store may have. It is 0 for the other kinds. */
@@ -761,7 +759,22 @@ export function totalNames({ totals, rules }: State): (keyof Totals)[] {
   return rules.extendsCheckpoints ? names : names.slice(0, FIRST_TOTALS)
 }
 
+/**
+ * The state of the protocols, and the rules of theirs that the rules of queues and streams call. protocols.ts
+ * implements it, since the protocols import the core and so the core cannot import them.
+ */
+export interface Protocols {
+  /** Only the protocol's own folder knows the type of its state. */
+  readonly kafka: unknown
+  readonly redis: unknown
+  /** Runs when a queue or stream has been created. A restore does not call it. */
+  afterCreation(state: State, created: Queue | Stream): void
+  /** Runs when the deletion of a stream has passed all checks. */
+  beforeDeletion(state: State, stream: Stream): void
+}
+
 export class State {
+  readonly protocols: Protocols
   #machineVersion = FIRST_MACHINE_VERSION
   /** Follows from the machine version. */
   rules = rulesOf(FIRST_MACHINE_VERSION)
@@ -791,17 +804,9 @@ export class State {
   /** The stream groups, by the ids of their queues. */
   readonly groups = new Map<number, StreamGroup>()
   readonly streamTotals = new StreamTotals()
-  readonly redisGroupTotals = new RedisGroupTotals()
   readonly blockedPops = new BlockedPops<Due>()
   /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
-  readonly producers = new Producers<Due>()
-  /**
-   * `producerExpiry` fires when idle Kafka producers can be forgotten. `committedRelease` fires while messages of
-   * committed Kafka transactions still wait to be routed to queues and other streams.
-   */
-  readonly producerExpiry = timerFor({ type: 'producerExpiry' }, 0)
-  readonly committedRelease = timerFor({ type: 'committedRelease' }, 0)
   readonly endpoints = new Endpoints()
   /**
    * Whether the tails of streams may be sealed now. False during a Redis transaction, and for entries whose effects no
@@ -844,7 +849,6 @@ export class State {
   readonly overrides = new Overrides()
   readonly users = new Users()
   readonly schedules = new Schedules()
-  readonly consumerGroups = new KafkaGroups()
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()
   /** Runs when dedup ids can be removed. */
@@ -866,6 +870,11 @@ export class State {
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly listenerCache = new TopicCache<readonly Listener[]>()
+
+  /** Use `createState` of protocols.ts. */
+  constructor(protocols: Protocols) {
+    this.protocols = protocols
+  }
 
   /** The version of the rules by which entries are applied. A membership entry raises it. */
   get machineVersion(): number {

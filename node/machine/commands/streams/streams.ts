@@ -9,10 +9,8 @@ import { releaseDedupIds } from '../../delivery/dedup.ts'
 import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
-import { forgetOffsetsOf } from '../../kafka/rules/offsets.ts'
 import { deleteQueue, isWanted } from '../../lifecycle/queues.ts'
 import { limitsOf, partitionStatsOf } from '../../queries/streams/streams.ts'
-import { markSharedName } from '../../redis/rules/key-names.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -245,9 +243,8 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.walked += state.exchanges.countTo(stream)
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()
   state.exchanges.forget(stream)
-  forgetOffsetsOf(state, stream)
+  state.protocols.beforeDeletion(state, stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
-  for (const group of stream.redisGroups.values()) state.redisGroupTotals.count(group, -1)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) {
@@ -317,7 +314,7 @@ function isSegmentSize(bytes: Value): bytes is number {
 
 function addStream(state: State, stream: Stream): Stream {
   state.streams.set(stream.name, stream)
-  markSharedName(state, stream)
+  state.protocols.afterCreation(state, stream)
   state.users.queues.add(stream.creator, 1)
   return stream
 }

@@ -5,7 +5,7 @@ import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer }
 import { ensure, present } from '../../checkpoint/format.ts'
 import { readRuns, runRows } from '../../checkpoint/streams/runs.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
-import type { Due, State } from '../../state/state.ts'
+import type { State } from '../../state/state.ts'
 import type { LoggedRun } from '../../stream/tail.ts'
 import { openTransaction } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
@@ -37,7 +37,7 @@ export const producerSections = {
       usedMs: real,
       wasForgotten: flag,
       ended: oneOf(['none', 'committed', 'aborted'], 'outcome of a transaction'),
-      timeoutAtMs: computed(real, ({ transaction }: Producer<Due>) => transaction?.timeout.atMs ?? NEVER),
+      timeoutAtMs: computed(real, ({ transaction }: Producer) => transaction?.timeout.atMs ?? NEVER),
     },
     rows: ({ state }) => producersOf(state),
     restore({ user, name, id, timeoutAtMs, ...fields }, { state }) {
@@ -45,7 +45,7 @@ export const producerSections = {
         kafkaOf(state).producers.get(id) === undefined && !kafkaOf(state).producers.byName.has(name),
         'a producer is there twice',
       )
-      const producer = Object.assign(new Producer<Due>(id, user, name), fields)
+      const producer = Object.assign(new Producer(id, user, name), fields)
       kafkaOf(state).producers.add(producer)
       if (Number.isFinite(timeoutAtMs)) openTransaction(state, producer, timeoutAtMs)
     },
@@ -125,7 +125,7 @@ export const producerSections = {
   },
 } satisfies Sections
 
-function producersOf(state: State): Iterable<Producer<Due>> {
+function producersOf(state: State): Iterable<Producer> {
   const { producers } = kafkaOf(state)
   return concat(producers.plain.values(), producers.named.values())
 }
@@ -133,13 +133,13 @@ function producersOf(state: State): Iterable<Producer<Due>> {
 /** Finds rows in each open transaction. */
 function inTransactions<R>(
   state: State,
-  rowsOf: (transaction: KafkaTransaction<Due>, producer: Producer<Due>) => Found<R>,
+  rowsOf: (transaction: KafkaTransaction, producer: Producer) => Found<R>,
 ): Found<R> {
   return flatMap(producersOf(state), (producer) => producer.transaction && rowsOf(producer.transaction, producer))
 }
 
 /** Counts restored rows toward the limit for open transactions. Returns the producer's open transaction. */
-function countRows(state: State, { transaction }: Producer<Due>, rows = 1): KafkaTransaction<Due> {
+function countRows(state: State, { transaction }: Producer, rows = 1): KafkaTransaction {
   const { producers } = kafkaOf(state)
   producers.transactionRows += rows
   return present(transaction, 'transaction')

@@ -11,7 +11,7 @@ import { deny, publishAuthorizer } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { Due, Session, State } from '../../state/state.ts'
+import type { Session, State } from '../../state/state.ts'
 import { excessOfGroups } from '../rules/group-lifecycle.ts'
 import { addProducer, denyProducer, ensureCapacity, fenced } from '../rules/idempotence.ts'
 import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
@@ -99,14 +99,14 @@ export const endTxn = onProducer((context, producer, _session, { commit }) => {
 })
 
 /** Counts the Kafka groups that committing the transaction would create. */
-function countNewGroups(state: State, { offsets }: KafkaTransaction<Due>): number {
+function countNewGroups(state: State, { offsets }: KafkaTransaction): number {
   state.walked += offsets.size
   let count = 0
   for (const [group, { size }] of offsets) if (size > 0 && !kafkaOf(state).consumerGroups.byName.has(group)) count++
   return count
 }
 
-function excessOfOffsets(state: State, { transaction, user }: Producer<Due>): Rejection | undefined {
+function excessOfOffsets(state: State, { transaction, user }: Producer): Rejection | undefined {
   if (transaction === undefined || transaction.offsets.size === 0) return undefined
   state.walked += rowsOf(transaction)
   const commits = [...transaction.offsets].map(([group, offsets]) => ({ group, offsets: [...offsets.values()] }))
@@ -114,7 +114,7 @@ function excessOfOffsets(state: State, { transaction, user }: Producer<Due>): Re
 }
 
 function onProducer(
-  command: (context: ApplyContext, producer: Producer<Due>, session: Session, fields: Fields) => CommandResult,
+  command: (context: ApplyContext, producer: Producer, session: Session, fields: Fields) => CommandResult,
 ): Command {
   return (context, session, fields) => {
     const { state } = context
@@ -143,7 +143,7 @@ function newProducer(context: ApplyContext, session: Session, name: string, time
   return resultOf(producer)
 }
 
-function resultOf({ id, epoch }: Producer<Due>): CommandResult {
+function resultOf({ id, epoch }: Producer): CommandResult {
   return { result: { producer: id, epoch } }
 }
 

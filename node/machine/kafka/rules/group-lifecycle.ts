@@ -1,20 +1,19 @@
 /** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
 import { limits } from '../../../../wire/limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
-import type { Timer } from '../../base/timers.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { type Session, type State, timerFor } from '../../state/state.ts'
-import { charactersOf, KafkaGroup, type KafkaGroupDue, type Member } from '../state/groups.ts'
+import { charactersOf, KafkaGroup, type Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { readGroupName } from './group-fields.ts'
 
 /** Creates an empty group. The caller must start the group's timer. */
 export function addKafkaGroup(state: State, name: string, creator: string): KafkaGroup {
   const { consumerGroups } = kafkaOf(state)
-  const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<KafkaGroupDue>
+  const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made)
   const group = new KafkaGroup(name, creator, timer)
   group.usedMs = state.timeMs
   consumerGroups.byName.set(name, group)

@@ -10,7 +10,7 @@ import {
 } from '../../base/constants.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { Due, Session, State } from '../../state/state.ts'
+import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type StoredBatch, splitPartitionKey } from '../state/producers.ts'
 
@@ -22,7 +22,7 @@ export function fenced(id: number): Rejection {
  * Returns a rejection if the producer belongs to another user. Anyone may take over the producer of a removed user.
  * Taking over a producer that was created with a node's token needs the permission `manage`.
  */
-export function denyProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
+export function denyProducer(state: State, session: Session, { user }: Producer): Rejection | undefined {
   if (session.user === '' || session.user === user) return undefined
   const isFree = user === '' ? deny(state, session, 'manage') === undefined : state.users.get(user) === undefined
   return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
@@ -85,7 +85,7 @@ export function rememberBatch(
 }
 
 /** Drops a producer's sequences for deleted streams. An active producer never expires, so they would pile up. */
-function forgetDeletedStreams(state: State, { partitions }: Producer<Due>): void {
+function forgetDeletedStreams(state: State, { partitions }: Producer): void {
   for (const [key, { stream }] of partitions) {
     if (state.streams.get(splitPartitionKey(key)[0])?.id === stream) continue
     partitions.delete(key)
@@ -93,8 +93,8 @@ function forgetDeletedStreams(state: State, { partitions }: Producer<Due>): void
   }
 }
 
-export function addProducer(state: State, id: number, user: string, name: string): Producer<Due> {
-  const producer = new Producer<Due>(id, user, name)
+export function addProducer(state: State, id: number, user: string, name: string): Producer {
+  const producer = new Producer(id, user, name)
   producer.usedMs = state.timeMs
   kafkaOf(state).producers.add(producer)
   state.timers.setNoLater(kafkaOf(state).producerExpiry, forgottenAtMs(producer))
@@ -139,6 +139,6 @@ export function expireProducers(state: State, most: number): number {
   return done
 }
 
-function forgottenAtMs({ name, usedMs }: Producer<Due>): number {
+function forgottenAtMs({ name, usedMs }: Producer): number {
   return usedMs + (name === '' ? PRODUCER_KEPT_MS : NAMED_PRODUCER_KEPT_MS)
 }

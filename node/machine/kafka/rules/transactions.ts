@@ -12,16 +12,16 @@ import { appendMarker, appendRun } from '../../delivery/streams.ts'
 import { route } from '../../routing/route.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import { type Due, type State, timerFor } from '../../state/state.ts'
+import { type State, timerFor } from '../../state/state.ts'
 import { partitionOf } from '../../stream/partitioner.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey } from '../state/producers.ts'
 import { storeOffsets } from './offsets.ts'
 
 /** Returns the open transaction of the producer, and begins one if there is none. */
-export function openTransaction(state: State, producer: Producer<Due>, timeoutAtMs: number): KafkaTransaction<Due> {
+export function openTransaction(state: State, producer: Producer, timeoutAtMs: number): KafkaTransaction {
   if (producer.transaction !== undefined) return producer.transaction
-  const timeout = timerFor({ type: 'transactionTimeout', producer }, producer.id)
+  const timeout = timerFor({ type: 'transactionTimeout', producer: producer.id }, producer.id)
   state.timers.set(timeout, timeoutAtMs)
   kafkaOf(state).producers.active.add(producer)
   producer.transaction = { partitions: new Set(), offsets: new Map(), held: [], timeout }
@@ -40,7 +40,7 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
 }
 
-export function rowsOf({ partitions, offsets, held }: KafkaTransaction<Due>): number {
+export function rowsOf({ partitions, offsets, held }: KafkaTransaction): number {
   return [...offsets.values()].reduce(
     (sum, each) => sum + 1 + rowsOfOffsets(each.values()),
     partitions.size + held.length,
@@ -48,7 +48,7 @@ export function rowsOf({ partitions, offsets, held }: KafkaTransaction<Due>): nu
 }
 
 /** Commits or aborts the producer's open transaction. Returns the amount of work done. */
-export function endTransaction(context: ApplyContext, producer: Producer<Due>, isCommitted: boolean): number {
+export function endTransaction(context: ApplyContext, producer: Producer, isCommitted: boolean): number {
   const { state } = context
   const { producers } = kafkaOf(state)
   const transaction = producer.transaction!
@@ -75,7 +75,7 @@ export function endTransaction(context: ApplyContext, producer: Producer<Due>, i
 }
 
 /** Aborts the open transaction, if there is one, and fences the current epoch. Returns the amount of work done. */
-export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): number {
+export function raiseEpoch(context: ApplyContext, producer: Producer): number {
   const work = producer.transaction === undefined ? 1 : endTransaction(context, producer, false)
   producer.epoch++
   producer.previousEpoch = -1

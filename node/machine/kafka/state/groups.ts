@@ -8,12 +8,8 @@ import type {
 } from '../../../../wire/model/consumer-group.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
+import type { Due } from '../../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
-
-export interface KafkaGroupDue {
-  readonly type: 'consumerGroup'
-  readonly group: string
-}
 
 export interface Member extends MemberView {
   protocols: readonly MemberProtocol[]
@@ -49,9 +45,9 @@ export class KafkaGroup implements KafkaGroupView {
   usedMs = 0
   retentionMs = OFFSETS_KEPT_MS
   /** Fires no later than the earliest deadline of the group and its members. */
-  readonly timer: Timer<KafkaGroupDue>
+  readonly timer: Timer<Due>
 
-  constructor(name: string, creator: string, timer: Timer<KafkaGroupDue>) {
+  constructor(name: string, creator: string, timer: Timer<Due>) {
     this.name = name
     this.creator = creator
     this.timer = timer

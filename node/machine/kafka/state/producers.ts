@@ -6,6 +6,7 @@
 import { Deque } from '../../../../wire/collections/deque.ts'
 import type { PartitionOffset } from '../../../../wire/model/consumer-group.ts'
 import type { Timer } from '../../base/timers.ts'
+import type { Due } from '../../state/state.ts'
 import type { LoggedRun } from '../../stream/tail.ts'
 
 const CHARACTERS_PER_ROW = 256
@@ -26,7 +27,7 @@ export interface ProducerPartition {
   readonly batches: readonly StoredBatch[]
 }
 
-export interface KafkaTransaction<Due> {
+export interface KafkaTransaction {
   /**
    * The partitions that the transaction may write to, by `partitionKey`. Each gets a marker when the transaction ends.
    */
@@ -38,7 +39,7 @@ export interface KafkaTransaction<Due> {
   readonly timeout: Timer<Due>
 }
 
-export class Producer<Due> {
+export class Producer {
   readonly id: number
   /** The user who owns the producer. Empty if there is none. */
   readonly user: string
@@ -55,7 +56,7 @@ export class Producer<Due> {
   usedMs = 0
   /** How the last transaction of this epoch has ended. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
-  transaction: KafkaTransaction<Due> | undefined
+  transaction: KafkaTransaction | undefined
   readonly partitions = new Map<string, ProducerPartition>()
 
   constructor(id: number, user: string, name: string) {
@@ -85,16 +86,16 @@ export function splitPartitionKey(key: string): [stream: string, partition: numb
   return [key.slice(0, space), Number(key.slice(space + 1))]
 }
 
-export class Producers<Due> {
+export class Producers {
   /**
    * The producers without and with a transactional id, by producer id, least recently used first. Producers with a
    * transactional id are kept for longer.
    */
-  readonly plain = new Map<number, Producer<Due>>()
-  readonly named = new Map<number, Producer<Due>>()
-  readonly byName = new Map<string, Producer<Due>>()
+  readonly plain = new Map<number, Producer>()
+  readonly named = new Map<number, Producer>()
+  readonly byName = new Map<string, Producer>()
   /** The producers with an open transaction. */
-  readonly active = new Set<Producer<Due>>()
+  readonly active = new Set<Producer>()
   /**
    * The messages of committed transactions that still have to be routed to the queues and other streams that are bound
    * to their topics.
@@ -110,7 +111,7 @@ export class Producers<Due> {
    */
   heldMessages = 0
 
-  get(id: number): Producer<Due> | undefined {
+  get(id: number): Producer | undefined {
     return this.plain.get(id) ?? this.named.get(id)
   }
 
@@ -123,13 +124,13 @@ export class Producers<Due> {
     return false
   }
 
-  add(producer: Producer<Due>): void {
+  add(producer: Producer): void {
     this.#listOf(producer).set(producer.id, producer)
     if (producer.name !== '') this.byName.set(producer.name, producer)
     this.rows++
   }
 
-  touch(producer: Producer<Due>, timeMs: number): void {
+  touch(producer: Producer, timeMs: number): void {
     const list = this.#listOf(producer)
     producer.usedMs = timeMs
     list.delete(producer.id)
@@ -137,13 +138,13 @@ export class Producers<Due> {
   }
 
   /** Removes a producer, which must have no open transaction. */
-  remove(producer: Producer<Due>): void {
+  remove(producer: Producer): void {
     this.#listOf(producer).delete(producer.id)
     this.byName.delete(producer.name)
     this.rows -= 1 + producer.partitions.size
   }
 
-  #listOf({ name }: Producer<Due>): Map<number, Producer<Due>> {
+  #listOf({ name }: Producer): Map<number, Producer> {
     return name === '' ? this.plain : this.named
   }
 }

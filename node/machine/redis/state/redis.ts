@@ -2,10 +2,11 @@
 import type { State, Stream } from '../../state/state.ts'
 import type { RedisGroup, RedisGroupTotals } from './group.ts'
 
+/** Returns the stream's groups by name. They read its first partition. */
 export function groupsOf(stream: Stream): Map<string, RedisGroup> {
-  return stream.redisGroups
+  return stream.redisGroups as Map<string, RedisGroup>
 }
 
 export function groupTotalsOf(state: State): RedisGroupTotals {
-  return state.redisGroupTotals
+  return state.protocols.redis as RedisGroupTotals
 }
