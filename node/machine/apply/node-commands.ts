@@ -8,6 +8,7 @@ import { limits } from '../../../wire/limits.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { isRun } from '../base/ranges.ts'
+import { isDelay, isName } from '../commands/result.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
 import {
@@ -149,17 +150,9 @@ function isUser(value: Value): value is string {
   return value === '' || (typeof value === 'string' && loginNameProblem('user', value) === undefined)
 }
 
-function isName(value: Value): value is string {
-  return typeof value === 'string' && value !== '' && value.length <= limits.nameBytesMax
-}
-
 /** An integer that is exact and not negative. */
 function isNumber(value: Value): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-function isDelay(value: Value): value is number {
-  return isNumber(value) && value <= limits.delayMsMax
 }
 
 function invalid(message: string): AttachRejection {

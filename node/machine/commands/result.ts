@@ -1,6 +1,7 @@
 /** The signature and result type of client commands, and the rejections that several commands share. */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -57,4 +58,20 @@ export function precondition(message: string): Rejection {
 
 export function notYours(queue: Queue): Rejection {
   return { code: 'Precondition', message: `the queue '${queue.name}' is exclusive to another session` }
+}
+
+/**
+ * Returns a rejection if adding `more` to the `present` amount would exceed the limit `most`. A change that adds
+ * nothing is allowed even above the limit.
+ */
+export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
+  return more > 0 && present + more > most ? limitExceeded(`there would be more than ${most} ${what}`) : undefined
+}
+
+export function isDelay(value: Value): value is number {
+  return value === 0 || isIn(value, limits.delayMsMax)
+}
+
+export function isName(value: Value): value is string {
+  return typeof value === 'string' && value !== '' && value.length <= limits.nameBytesMax
 }

@@ -12,9 +12,12 @@ import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
+import type { Attachment, Effect } from '../state/effect.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
 import { idleListKeptMs } from './transient.ts'
+
+export type Deliver = Extract<Effect, { type: 'deliver' }>
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {
@@ -245,7 +248,7 @@ function idleConsumer(queue: Queue): Consumer | undefined {
  * The deliveries to one consumer that are being collected into a `deliver` effect, with one array element for each
  * message.
  */
-interface Batch {
+export interface Batch {
   readonly consumer: Consumer
   readonly firstDelivery: number
   readonly indexes: number[]
@@ -255,6 +258,10 @@ interface Batch {
   readonly deaths: (readonly DeadLetterRecord[])[]
   /** True for the messages that came from another queue. The array has holes for the others. */
   readonly transferred: true[]
+}
+
+export function emptyBatch(consumer: Consumer, firstDelivery: number): Batch {
+  return { consumer, firstDelivery, indexes: [], positions: [], attempts: [], deaths: [], transferred: [] }
 }
 
 interface Counts {
@@ -315,7 +322,8 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   if (mayExpire) watchExpiry(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
   for (const made of batches.values()) {
-    emit(context, made)
+    made.consumer.session.open += made.indexes.length
+    context.effects.push(deliverEffect(currentAttachment(made.consumer.session)!, made))
     if (made.consumer.wait !== undefined) serve(context, made.consumer, made.indexes.length)
   }
   return used
@@ -367,8 +375,7 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
   const known = batches.get(consumer)
   if (known !== undefined) return known
   if (currentAttachment(consumer.session) === undefined) return undefined
-  const firstDelivery = consumer.nextDelivery
-  const batch = { consumer, firstDelivery, indexes: [], positions: [], attempts: [], deaths: [], transferred: [] }
+  const batch = emptyBatch(consumer, consumer.nextDelivery)
   batches.set(consumer, batch)
   state.timers.setNoLater(consumer.visibility, state.timeMs + consumer.visibilityTimeoutMs)
   return batch
@@ -399,7 +406,7 @@ function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): n
  * Records in the batch the dead-letter records of the next `count` messages, and whether they came from another queue.
  * Ordinary messages leave holes in these arrays.
  */
-function describeRows({ indexes, deaths, transferred }: Batch, metadata: MessageMetadata, count: number): void {
+export function describeRows({ indexes, deaths, transferred }: Batch, metadata: MessageMetadata, count: number): void {
   for (let i = 0; i < count && metadata.deaths.length > 0; i++) deaths[indexes.length + i] = metadata.deaths
   for (let i = 0; i < count && metadata.transfer !== undefined; i++) transferred[indexes.length + i] = true
 }
@@ -421,12 +428,13 @@ function count(state: State, queue: Queue, { delivered, redelivered }: Counts): 
   state.totals.redelivered += redelivered
 }
 
-function emit(context: ApplyContext, batch: Batch): void {
+export function deliverEffect(to: Attachment, batch: Batch): Deliver {
   const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred } = batch
-  consumer.session.open += indexes.length
-  const to = currentAttachment(consumer.session)!
   const fence = fenceOf(consumer)
-  const rows = {
+  return {
+    type: 'deliver',
+    to,
+    consumer: consumer.id,
     firstDelivery,
     indexes,
     positions,
@@ -435,5 +443,4 @@ function emit(context: ApplyContext, batch: Batch): void {
     ...(transferred.length > 0 && { transferred }),
     ...(fence && { fence }),
   }
-  context.effects.push({ type: 'deliver', to, consumer: consumer.id, ...rows })
 }

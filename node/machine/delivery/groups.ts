@@ -22,7 +22,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
-import { matchesAny } from '../stream/cursor.ts'
+import { RunMatcher } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
 import { isMarker, type LoggedRun } from '../stream/tail.ts'
 import { dispatch, markDirty, nextConsumer } from './dispatch.ts'
@@ -147,9 +147,8 @@ export function missedIn(group: StreamGroup, number: number): number {
  * the group.
  */
 export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
-  if (end <= first) return 0
   const partition = stream.partitions[number]!
-  return end - first - partition.gapsBetween(first, end) - cursor.unmatched.count(number, first, end, partition.erased)
+  return partition.messagesBetween(first, end) - cursor.unmatched.count(number, first, end, partition.erased)
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {
@@ -178,7 +177,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
   const { stream, cursor } = group
   const { partitions } = stream
   let [taken, work] = [0, 0]
-  let last = { topic: undefined as string | undefined, isMatch: false }
+  const matcher = new RunMatcher(cursor.match)
   const isDone = () =>
     taken >= Math.min(most, REFILL_MESSAGES) || work >= REFILL_WORK_MAX || roomIn(context.state, group) === 0
   for (let i = 0; i < partitions.length && !isDone(); i++) {
@@ -191,11 +190,9 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
     cursor.missed += missedIn(group, number)
     for (let row = tail.numberAt(offset); offset < stable && !isDone(); ) {
       const run = tail.run(row)
-      const { topic } = run.envelope
-      work += topic === last.topic ? 1 : 1 + cursor.match.length
-      if (topic !== last.topic) last = { topic, isMatch: matchesAny(cursor.match, topic) }
+      work += matcher.check(run.envelope.topic)
       const skipped = offset - run.offset
-      const isTaken = last.isMatch && !isMarker(run) && !partition.isSkipped(offset)
+      const isTaken = matcher.isMatch && !isMarker(run) && !partition.isSkipped(offset)
       const alike = Math.min(run.count - skipped, partition.deletionEnd(offset) - offset)
       const count = isTaken ? Math.min(alike, most - taken, roomIn(context.state, group)) : alike
       offset += count

@@ -73,16 +73,13 @@ export function continueRedrive(
       target = recreate(firstOf(state, redrive))
     }
     const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
-    const group = first === undefined && redrive.movesUnread ? queue.group! : undefined
-    if (group !== undefined && roomIn(state, group) > 0) {
-      steps += scanWorkOf(group)
-      if (hasUnreadInTail(group)) {
-        mustWait = context.refills <= 0
-        if (!mustWait) refill(context, group, limit - moved)
-        continue
-      }
-      awaitsFeed = sealedPartitionOf(group) !== undefined
+    if (first === undefined && redrive.movesUnread && roomIn(state, queue.group!) > 0) {
+      steps += scanWorkOf(queue.group!)
+      const unread = fetchUnread(context, queue.group!, limit - moved)
+      mustWait = unread === 'overBudget'
+      awaitsFeed = unread === 'sealed'
       if (awaitsFeed) break
+      if (unread !== 'none') continue
     }
     const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
     moved += count
@@ -104,6 +101,14 @@ export function continueRedrive(
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)
   return steps
+}
+
+/** Reads up to `most` unread messages of the stream into the group's backlog, or returns why it cannot. */
+function fetchUnread(context: ApplyContext, group: StreamGroup, most: number) {
+  if (!hasUnreadInTail(group)) return sealedPartitionOf(group) === undefined ? 'none' : 'sealed'
+  if (context.refills <= 0) return 'overBudget'
+  refill(context, group, most)
+  return 'fetched'
 }
 
 /** How many messages the leader should backfill into the group for a move that has run out of messages. */

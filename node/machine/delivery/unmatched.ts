@@ -7,7 +7,7 @@
 import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Stream, StreamGroup } from '../state/state.ts'
-import { matchesAny } from '../stream/cursor.ts'
+import { RunMatcher } from '../stream/cursor.ts'
 import { isMarker } from '../stream/tail.ts'
 
 /**
@@ -44,17 +44,15 @@ function checkTail(context: ApplyContext, { stream, cursor }: StreamGroup, numbe
   let offset = Math.max(first, tail.first, cursor.offsetOf(number), unmatched.checkedEnd(number))
   if (offset >= stable) return
   const spansMax = Math.min(UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED / context.state.groups.size)
-  let last = { topic: undefined as string | undefined, isMatch: false }
+  const matcher = new RunMatcher(match)
   for (let row = tail.numberAt(offset); offset < stable && context.matching > 0 && unmatched.spans < spansMax; row++) {
     const run = tail.run(row)
-    const { topic } = run.envelope
     const end = run.offset + run.count
-    context.matching -= topic === last.topic ? 1 : 1 + match.length
-    if (topic !== last.topic) last = { topic, isMatch: matchesAny(match, topic) }
+    context.matching -= matcher.check(run.envelope.topic)
     // The backlog count already leaves out markers, aborted and removed messages, so they must not be recorded as
     // unmatched too.
     const hasRemoved = removed.countFrom(number, offset) > removed.countFrom(number, end)
-    const isUnmatched = !last.isMatch && !isMarker(run) && !partition.isAborted(offset) && !hasRemoved
+    const isUnmatched = !matcher.isMatch && !isMarker(run) && !partition.isAborted(offset) && !hasRemoved
     unmatched.add(number, isUnmatched ? offset : end, end)
     offset = end
   }

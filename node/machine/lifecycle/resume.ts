@@ -3,13 +3,10 @@
  * replaces entries that were never applied on this node, so their effects were never performed here.
  */
 
-import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { holdsRun } from '../base/ranges.ts'
-import { fenceOf } from '../delivery/dispatch.ts'
+import { type Batch, type Deliver, deliverEffect, describeRows, emptyBatch } from '../delivery/dispatch.ts'
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
-
-type Deliver = Extract<Effect, { type: 'deliver' }>
 
 /** The maximum number of rows of one deliver effect. */
 const ROWS_MAX = 1024
@@ -72,44 +69,21 @@ function received(session: Session, { id, nextDelivery }: Consumer): Effect {
  * messages are about to return to the queue are left out.
  */
 export function* openDeliveries(to: Attachment, consumer: Consumer): IterableIterator<Deliver> {
-  const { id, open, held } = consumer
-  const fence = fenceOf(consumer)
-  let indexes: number[] = []
-  let positions: number[] = []
-  let attempts: number[] = []
-  let deaths: (readonly DeadLetterRecord[])[] = []
-  let transferred: true[] = []
-  let first = 0
-  const batch = (): Deliver => {
-    const rows = {
-      firstDelivery: first,
-      indexes,
-      positions,
-      attempts,
-      ...(deaths.length > 0 && { deaths }),
-      ...(transferred.length > 0 && { transferred }),
-      ...(fence && { fence }),
-    }
-    indexes = []
-    positions = []
-    attempts = []
-    deaths = []
-    transferred = []
-    return { type: 'deliver', to, consumer: id, ...rows }
-  }
+  const { open, held } = consumer
+  let batch: Batch | undefined
   for (let row = open.startRow; row < open.endRow; row++) {
     const delivery = open.deliveryAt(row)
     if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) continue
-    if (indexes.length > 0 && (delivery !== first + indexes.length || indexes.length === ROWS_MAX)) yield batch()
-    if (indexes.length === 0) first = delivery
-    const message = open.runAt(row, row + 1)
-    if (message.metadata !== undefined && message.metadata.deaths.length > 0) {
-      deaths[indexes.length] = message.metadata.deaths
+    if (batch && (delivery !== batch.firstDelivery + batch.indexes.length || batch.indexes.length === ROWS_MAX)) {
+      yield deliverEffect(to, batch)
+      batch = undefined
     }
-    if (message.metadata?.transfer !== undefined) transferred[indexes.length] = true
-    indexes.push(message.index)
-    positions.push(message.position)
-    attempts.push(message.attempts)
+    batch ??= emptyBatch(consumer, delivery)
+    const { index, position, attempts, metadata } = open.runAt(row, row + 1)
+    if (metadata !== undefined) describeRows(batch, metadata, 1)
+    batch.indexes.push(index)
+    batch.positions.push(position)
+    batch.attempts.push(attempts)
   }
-  if (indexes.length > 0) yield batch()
+  if (batch !== undefined) yield deliverEffect(to, batch)
 }

@@ -2,12 +2,13 @@
  * The commands behind SQS's actions ReceiveMessage, DeleteMessage and ChangeMessageVisibility. They create and settle
  * detached deliveries (delivery/detached.ts).
  */
+
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
 import { consumerRejection, receiveRejection } from '../commands/consumers.ts'
 import { isHandle } from '../commands/messages.ts'
-import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from '../commands/result.ts'
+import { type CommandResult, invalid, isDelay, isIn, limitExceeded, onQueue } from '../commands/result.ts'
 import { receivedRows, requestKey } from '../delivery/detached.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
@@ -41,10 +42,6 @@ export const receiveMessage = onQueue((context, queue, session, fields) => {
   consumer.requestId = requestId
   return { result: { consumer: consumer.id } }
 })
-
-function isDelay(value: Value): value is number {
-  return value === 0 || isIn(value, limits.delayMsMax)
-}
 
 function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
   const { takesPerQueueMax, takesMax } = limits

@@ -68,3 +68,23 @@ export class Cursor {
 export function matchesAny(patterns: readonly string[], topic: string): boolean {
   return patterns.length === 0 || patterns.some((pattern) => topicMatches(pattern, topic))
 }
+
+/** Matches the topics of consecutive runs. A run with the topic of the previous one needs no new comparison. */
+export class RunMatcher {
+  /** Whether the last checked topic matches. */
+  isMatch = false
+  readonly #patterns: readonly string[]
+  #topic: string | undefined
+
+  constructor(patterns: readonly string[]) {
+    this.#patterns = patterns
+  }
+
+  /** Returns the work that the check costs. */
+  check(topic: string): number {
+    if (topic === this.#topic) return 1
+    this.#topic = topic
+    this.isMatch = matchesAny(this.#patterns, topic)
+    return 1 + this.#patterns.length
+  }
+}

@@ -133,13 +133,14 @@ export class Partition {
 
   /** Counts the messages at or after `offset` that retention or a trim has removed. */
   missedFrom(offset: number): number {
-    return offset < this.#first ? this.#first - offset - this.gapsBetween(offset, this.#first) : 0
+    return this.messagesBetween(offset, this.#first)
   }
 
-  /** Counts the known markers, aborted messages and deleted messages from `first` (inclusive) to `end` (exclusive). */
-  gapsBetween(first: number, end: number): number {
+  /** Counts the offsets from `first` on and below `end`, except known markers and aborted or deleted messages. */
+  messagesBetween(first: number, end: number): number {
+    if (end <= first) return 0
     const countIn = (set: OffsetSet | undefined) => (set === undefined ? 0 : set.countFrom(first) - set.countFrom(end))
-    return countIn(this.#transactions?.gaps) + countIn(this.erased)
+    return end - first - countIn(this.#transactions?.gaps) - countIn(this.erased)
   }
 
   recordErased(first: number, end: number): void {

@@ -43,7 +43,7 @@ export const messageSections = {
   ready: {
     capture: (capture) =>
       flatMap(capture.backlogs, ([id, { lists }]) =>
-        lists.map(({ ready }) => ready && new ReadyRows(id, ready, writerOf(capture, true))),
+        lists.map(({ ready }) => ready && new RunRows(id, ready, writerOf(capture, true), false)),
       ),
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into, true)]
@@ -62,7 +62,7 @@ export const messageSections = {
     *capture(capture) {
       for (const { id, backlog } of capture.queues) {
         const keyed = yield* backlog.captureKeyed()
-        yield keyed && new KeyedRows(id, keyed, writerOf(capture))
+        yield keyed && new RunRows(id, keyed, writerOf(capture), true)
       }
     },
     restore(from, rows, into) {
@@ -285,13 +285,20 @@ class HeapRows extends MessageRows {
   }
 }
 
-/** The messages of a queue that have keys, key by key, as runs. */
-class KeyedRows extends MessageRows {
-  readonly #messages: CapturedKeyed
+/** Runs of a queue's messages: those with keys, key by key, or those without keys that were never delivered. */
+class RunRows extends MessageRows {
+  readonly #messages: CapturedKeyed | CapturedMessages
+  readonly #hasAttempts: boolean
 
-  constructor(queue: number, messages: CapturedKeyed, messageColumns: MessageColumnWriter) {
-    super(queue, messageColumns)
-    this.#messages = messages
+  constructor(
+    queue: number,
+    runs: CapturedKeyed | CapturedMessages,
+    columns: MessageColumnWriter,
+    hasAttempts: boolean,
+  ) {
+    super(queue, columns)
+    this.#messages = runs
+    this.#hasAttempts = hasAttempts
   }
 
   get isDone(): boolean {
@@ -302,28 +309,7 @@ class KeyedRows extends MessageRows {
     const run = this.#messages.next()
     this.messageColumns.write(out, run, run.count)
     out.number(run.count)
-    out.number(run.attempts)
-    out.count(HEAP_WORK)
-  }
-}
-
-/** The messages of a queue that were never delivered, as runs. */
-class ReadyRows extends MessageRows {
-  readonly #messages: CapturedMessages
-
-  constructor(queue: number, messages: CapturedMessages, messageColumns: MessageColumnWriter) {
-    super(queue, messageColumns)
-    this.#messages = messages
-  }
-
-  get isDone(): boolean {
-    return this.#messages.left === 0
-  }
-
-  write(out: ChunkWriter): void {
-    const run = this.#messages.next()
-    this.messageColumns.write(out, run, run.count)
-    out.number(run.count)
-    out.count(READY_WORK)
+    if (this.#hasAttempts) out.number(run.attempts)
+    out.count(this.#hasAttempts ? HEAP_WORK : READY_WORK)
   }
 }

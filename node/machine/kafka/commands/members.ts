@@ -1,20 +1,13 @@
 /** The state machine's side of Kafka's JoinGroup, SyncGroup and LeaveGroup requests. */
 import { limits } from '../../../../wire/limits.ts'
 import { type KafkaGroupCommand, type MemberProtocol, memberRejection } from '../../../../wire/model/consumer-group.ts'
+import { excess, invalid, isIn } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
-import {
-  invalid,
-  isDuration,
-  isInteger,
-  isListOfMaps,
-  isShortString,
-  opaqueRejection,
-  readIdentity,
-} from '../rules/group-fields.ts'
-import { addKafkaGroup, excess, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
+import { isInteger, isListOfMaps, isShortString, opaqueRejection, readIdentity } from '../rules/group-fields.ts'
+import { addKafkaGroup, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
 import { commonProtocols, electProtocol, finishChange, removeMembers, startRebalance } from '../rules/rebalance.ts'
 import { charactersOf, type KafkaGroup, type Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
@@ -182,7 +175,7 @@ function readJoin(state: State, session: Session, fields: Fields): Join | Reject
   if (!isShortString(client) || !isShortString(host) || !isShortString(protocolType)) {
     return invalid(`client, host and protocolType must be strings of up to ${limits.nameBytesMax} characters`)
   }
-  if (!isDuration(sessionTimeoutMs, limits.delayMsMax) || !isDuration(rebalanceTimeoutMs, limits.delayMsMax)) {
+  if (!isIn(sessionTimeoutMs, limits.delayMsMax) || !isIn(rebalanceTimeoutMs, limits.delayMsMax)) {
     return invalid(`the timeouts of a member must be from 1 to ${limits.delayMsMax} milliseconds`)
   }
   const protocols = readProtocols(fields.protocols)

@@ -2,10 +2,11 @@
  * The state machine's side of Kafka's InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn
  * requests.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
-import { type Command, type CommandResult, invalid, isIn, precondition } from '../../commands/result.ts'
+import { type Command, type CommandResult, invalid, isIn, isName, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny, publishAuthorizer } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
@@ -166,8 +167,4 @@ function partitionKeysOf(state: State, session: Session, partitions: Value): str
     keys.add(partitionKey(name, number))
   }
   return [...keys]
-}
-
-function isName(value: Value): value is string {
-  return typeof value === 'string' && value !== '' && value.length <= limits.nameBytesMax
 }

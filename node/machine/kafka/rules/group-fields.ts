@@ -1,7 +1,9 @@
 /** Validates the fields that several commands of Kafka groups share. No error message quotes invalid input. */
+
 import { limits } from '../../../../wire/limits.ts'
 import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
+import { invalid } from '../../commands/result.ts'
 import { type Fields, isFields, type Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -9,10 +11,6 @@ import type { Session, State } from '../../state/state.ts'
 
 /** Base64 is ASCII, so the length of a value bounds the size of its row in a checkpoint. */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
-
-export function invalid(message: string): Rejection {
-  return { code: 'Validation', message }
-}
 
 /** Returns the name of the Kafka group, or a rejection if the name is invalid or the session may not use it. */
 export function readGroupName(state: State, session: Session, { group }: Fields): string | Rejection {
@@ -38,10 +36,6 @@ export function isShortString(value: Value): value is string {
 
 export function isInteger(value: Value): value is number {
   return Number.isSafeInteger(value)
-}
-
-export function isDuration(value: Value, maxMs: number): value is number {
-  return isInteger(value) && value >= 1 && value <= maxMs
 }
 
 export function isListOfMaps(value: Value, most: number): value is readonly Fields[] {

@@ -1,6 +1,8 @@
 /** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
+
 import { limits } from '../../../../wire/limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
+import { excess } from '../../commands/result.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -83,15 +85,6 @@ function charactersIn(state: State, group: KafkaGroup): number {
     for (const { metadata } of partitions.values()) characters += metadata.length
   }
   return characters
-}
-
-/**
- * Returns a rejection if adding `more` to the `present` amount would exceed the limit `most`. A change that adds
- * nothing is allowed even above the limit.
- */
-export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
-  if (more <= 0 || present + more <= most) return undefined
-  return { code: 'LimitExceeded', message: `there would be more than ${most} ${what}` }
 }
 
 /**

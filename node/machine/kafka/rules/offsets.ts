@@ -6,6 +6,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { memberRejection, type PartitionOffset, staleGeneration } from '../../../../wire/model/consumer-group.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
+import { excess, invalid, isIn } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
@@ -15,15 +16,8 @@ import { currentAttachment, type Session, type State, type Stream } from '../../
 import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../../stream/group-progress.ts'
 import type { KafkaGroup } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
-import { invalid, isDuration, isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
-import {
-  addKafkaGroup,
-  excess,
-  excessOfCharacters,
-  excessOfGroups,
-  existingGroup,
-  resetTimer,
-} from './group-lifecycle.ts'
+import { isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
+import { addKafkaGroup, excessOfCharacters, excessOfGroups, existingGroup, resetTimer } from './group-lifecycle.ts'
 
 /**
  * An offset that a Kafka group commits for one partition. `streamId` distinguishes the stream from a later stream with
@@ -43,7 +37,7 @@ export function offsetCommit(context: ApplyContext, session: Session, fields: Fi
   const { retentionMs = OFFSETS_KEPT_MS } = fields
   const commit = checkCommit(state, session, fields, false)
   if ('code' in commit) return commit
-  if (!isDuration(retentionMs, limits.ttlMsMax)) return invalid(`retentionMs must be from 1 to ${limits.ttlMsMax}`)
+  if (!isIn(retentionMs, limits.ttlMsMax)) return invalid(`retentionMs must be from 1 to ${limits.ttlMsMax}`)
   const reset = state.rules.reportsAllProtocols ? resetOf(state, commit.group, fields) : undefined
   if (reset !== undefined) {
     const [to, { user }] = [currentAttachment(session)!, session]

@@ -2,7 +2,7 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { limitExceeded } from '../../commands/result.ts'
+import { excess } from '../../commands/result.ts'
 import { partitionCount } from '../../commands/streams/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
@@ -97,8 +97,4 @@ function addsConsumer(
   operation: Operation,
 ): operation is Operation<'addConsumer' | 'take' | 'retake' | 'claim' | 'claimIdle'> {
   return ['addConsumer', 'take', 'retake', 'claim', 'claimIdle'].includes(operation.type)
-}
-
-function excess(present: number, more: number, max: number, what: string): Rejection | undefined {
-  return more > 0 && present + more > max ? limitExceeded(`there would be more than ${max} ${what}`) : undefined
 }
