@@ -24,13 +24,10 @@ import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
 import type { ApplyContext, TimerRules } from './state/apply-context.ts'
 import { State } from './state/state.ts'
 
-// The handlers of frames.
+// The handlers of frames, the rules that machine.ts and apply/ call at fixed points, and read access for the views.
 export { applyProduce } from './kafka/produce.ts'
-export { noteDisruption as afterNodeDisruption } from './kafka/rules/rebalance.ts'
-
-// What the machine calls before the frames of each entry, when a node fails or starts, and at the upgrade to version 6.
+export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
-// Read access for the adapters.
 export { kafkaOf } from './kafka/state/kafka.ts'
 export { applyPipeline } from './redis/pipeline.ts'
 export { markSharedNames } from './redis/rules/key-names.ts'

@@ -20,7 +20,7 @@ import {
   openSession,
   startBoot,
 } from '../lifecycle/sessions.ts'
-import { afterNodeDisruption, protocolNodeCommands } from '../protocols.ts'
+import { noteDisruption, protocolNodeCommands } from '../protocols.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
 
@@ -100,20 +100,20 @@ function detach(context: ApplyContext, fields: Fields): void {
   detachSession(context, session, hasCrashed ? 'nodeLost' : 'socketClosed')
   if (!hasCrashed) return
   endGrace(context.state, session)
-  afterNodeDisruption(context.state)
+  noteDisruption(context.state)
 }
 
 function nodeStarted(context: ApplyContext, fields: Fields): void {
   if (!isBoot(fields)) return
   const { node, bootId } = fields
   if (!startBoot(context, node, bootId)) context.effects.push({ type: 'bootRefused', node, bootId })
-  else afterNodeDisruption(context.state)
+  else noteDisruption(context.state)
 }
 
 function nodeLost(context: ApplyContext, fields: Fields): void {
   if (!isBoot(fields)) return
   loseBoot(context, fields.node, fields.bootId)
-  afterNodeDisruption(context.state)
+  noteDisruption(context.state)
 }
 
 function advertise({ state }: ApplyContext, fields: Fields): void {

@@ -150,7 +150,7 @@ function activate(context: ApplyContext, consumer: Consumer): void {
 }
 
 /** The fencing token, which increases with each new active consumer. Undefined unless the queue has `singleActive`. */
-export function fenceOf({ queue, fence }: Consumer): number | undefined {
+function fenceOf({ queue, fence }: Consumer): number | undefined {
   return queue.policy?.singleActive === true && fence > 0 ? fence : undefined
 }
 

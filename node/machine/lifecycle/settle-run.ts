@@ -87,16 +87,11 @@ function settleRows(context: ApplyContext, consumer: Consumer, first: number, en
     case SettleOutcome.rejected:
       return removeDelivered(context, consumer, first, end, 'rejected', errorOf(context, item))
     case SettleOutcome.released:
-      return requeueDelivered(context, consumer, first, end, {
-        ...released,
-        fault: 'failure',
-        error: errorOf(context, item),
-      })
     case SettleOutcome.failed:
       return requeueDelivered(context, consumer, first, end, {
         ...released,
         fault: 'failure',
-        isByRule: true,
+        isByRule: item.outcome === SettleOutcome.failed,
         error: errorOf(context, item),
       })
     case SettleOutcome.postponed:

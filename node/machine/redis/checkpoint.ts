@@ -1,5 +1,4 @@
 /** The state of Redis's lists and streams in a checkpoint: entry ids, deleted entries, groups, expiry and blocked pops. */
-
 import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
 import { concat, type Found, flatMap, map } from '../checkpoint/capture-steps.ts'

@@ -2,7 +2,6 @@
  * The commands behind SQS's actions ReceiveMessage, DeleteMessage and ChangeMessageVisibility. They create and settle
  * detached deliveries (delivery/detached.ts).
  */
-
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'

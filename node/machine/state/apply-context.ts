@@ -30,7 +30,7 @@ export type EntryWork = Readonly<
   >
 >
 
-export type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }> & { readonly type: T }
+export type DueOf<T extends Due['type']> = Due & { readonly type: T }
 
 /**
  * The handler for each kind of timer, which returns the amount of work that it did. A handler that can continue later

@@ -47,29 +47,19 @@ import { Users } from './users.ts'
 
 /** What a timer is for. apply/timers.ts has a rule for each. */
 export type Due =
-  | { readonly type: 'lease'; readonly session: Session }
-  | { readonly type: 'grace'; readonly session: Session }
+  | { readonly type: 'lease' | 'grace' | 'popTimeout'; readonly session: Session }
   | { readonly type: 'visibility'; readonly consumer: Consumer }
-  | { readonly type: 'release'; readonly queue: Queue }
-  | { readonly type: 'expiry'; readonly queue: Queue }
+  | { readonly type: 'release' | 'expiry' | 'overflow' | 'resumption'; readonly queue: Queue }
+  | { readonly type: 'throttle' | 'results' | 'schedule' | 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'redrive'; readonly redrive: Redrive }
-  | { readonly type: 'overflow'; readonly queue: Queue }
-  | { readonly type: 'resumption'; readonly queue: Queue }
-  | { readonly type: 'throttle'; readonly queue: Queue }
   | { readonly type: 'dedup' }
-  | { readonly type: 'results'; readonly queue: Queue }
-  | { readonly type: 'schedule'; readonly queue: Queue }
-  | { readonly type: 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
   | { readonly type: 'streamAge'; readonly stream: Stream }
-  | { readonly type: 'popTimeout'; readonly session: Session }
   // The rules of these are in protocols.ts.
-  | { readonly type: 'listExpiry'; readonly object: Queue | Stream }
-  | { readonly type: 'streamExpiry'; readonly object: Queue | Stream }
+  | { readonly type: 'listExpiry' | 'streamExpiry'; readonly object: Queue | Stream }
   | { readonly type: 'consumerGroup'; readonly group: string }
-  | { readonly type: 'producerExpiry' }
   | { readonly type: 'transactionTimeout'; readonly producer: number }
-  | { readonly type: 'committedRelease' }
+  | { readonly type: 'producerExpiry' | 'committedRelease' }
 
 /** Timers that are due at the same time run in this order. Add new kinds at the end. */
 const TIMER_ORDER: readonly Due['type'][] = [

@@ -1,5 +1,4 @@
 /** Kafka's consumer groups in a checkpoint. Each protocol of a member has its own row, which bounds the size of rows. */
-
 import { consumerGroupStates } from '../../../../wire/model/consumer-group.ts'
 import { flatMap, map } from '../../checkpoint/capture-steps.ts'
 import {

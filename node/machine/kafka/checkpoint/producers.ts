@@ -41,12 +41,10 @@ export const producerSections = {
     },
     rows: ({ state }) => producersOf(state),
     restore({ user, name, id, timeoutAtMs, ...fields }, { state }) {
-      ensure(
-        kafkaOf(state).producers.get(id) === undefined && !kafkaOf(state).producers.byName.has(name),
-        'a producer is there twice',
-      )
+      const { producers } = kafkaOf(state)
+      ensure(producers.get(id) === undefined && !producers.byName.has(name), 'a producer is there twice')
       const producer = Object.assign(new Producer(id, user, name), fields)
-      kafkaOf(state).producers.add(producer)
+      producers.add(producer)
       if (Number.isFinite(timeoutAtMs)) openTransaction(state, producer, timeoutAtMs)
     },
   }),

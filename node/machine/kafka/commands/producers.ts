@@ -2,7 +2,6 @@
  * The state machine's side of Kafka's InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn
  * requests.
  */
-
 import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'

@@ -1,5 +1,4 @@
 /** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
-
 import { limits } from '../../../../wire/limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
 import { excess } from '../../commands/result.ts'
