@@ -167,7 +167,8 @@ function onList(operation: Operation<'peek' | 'remove'>, list: List | undefined)
   const { messages = [] } = list ?? {}
   if (operation.type === 'remove') {
     const named = operation.messages.map(({ index, position }) => `${index} ${position}`)
-    return { removable: messages.filter((each) => named.includes(each)) }
+    if (list !== undefined) list.messages = messages.filter((each) => !named.includes(each))
+    return { count: messages.length - (list?.messages.length ?? 0) }
   }
   const { start, stop } = operation
   return {

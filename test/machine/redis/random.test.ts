@@ -55,7 +55,7 @@ it('Operations give the results of the model, through checkpoints, seals and com
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, model, { world, client: sender }] = [new Chooser(seed), new RedisModel(), scene()]
     const { machine } = world
-    const client = new RandomRedisClient(random, machine, NAMES)
+    const [client, moves] = [new RandomRedisClient(random, machine, NAMES), new Moves()]
     for (let step = 0; step < 120; step++) {
       if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
         sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
@@ -86,9 +86,9 @@ it('Operations give the results of the model, through checkpoints, seals and com
         })
         used += messages.length
         const got = plain(results![i]!, operation, client, seen)
-        const modelled = withPushedHandles(operation, world.entries.length)
-        let expected: Expected = hasFailed && operation.isChained ? 'skipped' : model.apply(modelled, messages)
-        if (typeof expected !== 'string' && 'removable' in expected) expected = remove(model, operation, expected, got)
+        const modelled = moves.withValidHandles(operation, world.entries.length)
+        moves.record(results![i]!)
+        const expected: Expected = hasFailed && operation.isChained ? 'skipped' : model.apply(modelled, messages)
         const compared =
           typeof got === 'string' ? got : Object.fromEntries(Object.keys(expected).map((name) => [name, got[name]]))
         expectEqual([operation, compared], [operation, expected])
@@ -106,20 +106,27 @@ it('Operations give the results of the model, through checkpoints, seals and com
   expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, 'remove', 'erase', 'trim', 'expire']))
 })
 
-/** The model knows a message by its place in the log, also one that the same entry has pushed. */
-function withPushedHandles(operation: Operation, index: number): Operation {
-  if (operation.type !== 'remove') return operation
-  const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
-  return { ...operation, messages: [...operation.messages, ...pushed] }
-}
+/** Tells which handles are stale. A handle no longer names a message that has moved since, even within its list. */
+class Moves {
+  #count = 0
+  readonly #listedAfter = new WeakMap<object, number>()
+  readonly #lastMove = new Map<string, number>()
 
-/** A handle no longer names a message that has moved since, even within its list. So the machine says whether it has removed all. */
-function remove(model: RedisModel, { name }: Operation, expected: Record<string, unknown>, got: Expected): Expected {
-  const [list, removable] = [model.keys.get(name), expected.removable as string[]]
-  if (list?.kind !== 'list' || typeof got === 'string' || got.count === 0) return { count: 0 }
-  list.messages = list.messages.filter((each) => !removable.includes(each))
-  if (list.messages.length === 0) model.keys.delete(name)
-  return { count: removable.length }
+  record(result: Result): void {
+    if ('messages' in result) for (const handle of result.messages) this.#listedAfter.set(handle, this.#count)
+    if ('places' in result) for (const text of result.places.flatMap(textsOf)) this.#lastMove.set(text, ++this.#count)
+  }
+
+  /** Gives a removal the handles of the messages that the entry `index` has pushed, and drops its stale handles. */
+  withValidHandles(operation: Operation, index: number): Operation {
+    if (operation.type !== 'remove') return operation
+    const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
+    const messages = [...operation.messages, ...pushed].filter(
+      (handle) =>
+        (this.#lastMove.get(`${handle.index} ${handle.position}`) ?? 0) <= (this.#listedAfter.get(handle) ?? 0),
+    )
+    return { ...operation, messages }
+  }
 }
 
 /** Compaction by the references of a checkpoint keeps each message that the model has, unless it is sealed. */
