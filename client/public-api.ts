@@ -33,6 +33,7 @@ export type {
   RetryRule,
   SettingChanges,
 } from '../wire/model/queue-settings.ts'
+export type { RedriveStats } from '../wire/model/queue-stats.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
@@ -91,7 +92,7 @@ export type {
 } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
 export type { MessageSelector, SingleMessageOptions } from './queue/single-messages.ts'
-export type { QueueFigures, QueueStats, RedriveStats } from './queue/stats.ts'
+export type { QueueFigures, QueueStats } from './queue/stats.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
 export type { RequestOptions } from './request/requester.ts'

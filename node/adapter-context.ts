@@ -1,55 +1,28 @@
 /** The services of a node's core for its protocol adapters. They need no port, so simulated nodes use them too. */
 import { connectWith } from '../client/index.ts'
 import { MeshError } from '../wire/errors.ts'
-import type { ReplicaView } from './adapters/shared/adapter.ts'
 import type { NodeContext } from './adapters/shared/host.ts'
+import type { SessionView } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'
 import type { NodeCore } from './core/core.ts'
 import { inProcessSockets } from './listeners/in-process-socket.ts'
+import { publicFactsOf, sessionViewOf } from './session-view.ts'
 
 type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'hasCapacity'>
-
-export function replicaViewOf(machine: NodeCore['replica']['machine']): ReplicaView {
-  const { queues, streams, routing, consumerGroups, users } = machine
-  return {
-    get version() {
-      return machine.version
-    },
-    get prefixes() {
-      return routing.prefixes
-    },
-    exchangeSettings: (name) => routing.exchangeSettings(name),
-    exchangeProtocol: routing.exchangeProtocol,
-    bindingsFrom: routing.bindingsFrom,
-    declaredExchanges: routing.declaredExchanges,
-    mayReachHeaders: routing.mayReachHeaders,
-    hashesHeader: routing.hashesHeader,
-    user: users.get,
-    kindOf: (name) => queues.kindOf(name),
-    streamBrief: streams.counts,
-    streamOutline: streams.metadata,
-    streamOutlines: streams.allMetadata,
-    partition: streams.partition,
-    consumerGroup: (name) => consumerGroups.get(name),
-    consumerGroups: () => consumerGroups.all(),
-    isCommitting: (group, stream, partition) => consumerGroups.isCommitting(group, stream, partition),
-    queueBrief: queues.info,
-    queueFigures: queues.statsWithoutBindings,
-    queueSummaries: () => queues.all(),
-    ownerOf: queues.ownerOf,
-    keepsDeadLetters: queues.keepsDeadLetters,
-    deadLetterSources: (name) => queues.deadLetterSources(name),
-  }
-}
 
 /** `url` returns the node's URL, which is known only once the node listens. */
 export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
   const { access, readiness, gateway, replica, space } = core
+  const views = new WeakMap<object, SessionView>()
   return {
     access,
-    replica: replicaViewOf(replica.machine),
-    partitions: gateway.partitions,
-    redis: gateway.redis,
+    publicFacts: publicFactsOf(replica.machine),
+    viewOf: (id) => {
+      const session = gateway.session(id)
+      if (session === undefined) return sessionViewOf(core, id)
+      return views.get(session) ?? views.set(session, sessionViewOf(core, id)).get(session)!
+    },
+    redis: gateway.reads.redis,
     broadcasts: core.broadcasts,
     coordinator: replica.coordinator,
     cluster: {

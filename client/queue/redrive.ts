@@ -6,6 +6,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
+import type { RedriveStats } from '../../wire/model/queue-stats.ts'
 import { UNREAD_MESSAGES_VERSION } from '../../wire/model/queued-message.ts'
 import { flag, integer, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -13,7 +14,7 @@ import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
-import type { QueueStats, RedriveStats } from './stats.ts'
+import type { QueueStats } from './stats.ts'
 
 interface TransferOptions {
   /** The maximum number of messages to move per second, from 1 to 1,000,000. Default: no limit. */

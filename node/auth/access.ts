@@ -224,6 +224,11 @@ export class Access {
     }
   }
 
+  /** Undefined: there is no such user. */
+  permissionsOf(name: string): Permissions | undefined {
+    return this.#users.get(name)
+  }
+
   /** Throws MeshError Forbidden, which names the right, if the user does not have it. */
   require(user: User, right: Permission, subject?: string): void {
     if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingPermission(user.name, right, subject))

@@ -244,7 +244,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       appliedIndex: () => this.replica.driver.status().appliedIndex,
       machine: this.replica.machine,
     })
-    this.checkpointing.keepForReaders(() => [...backups.pinned(), ...this.gateway.redis.pins.references()])
+    this.checkpointing.keepForReaders(() => [...backups.pinned(), ...this.gateway.reads.redis.pins.references()])
     return backups
   }
 

@@ -26,9 +26,7 @@ import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
-import type { PartitionReads } from './queries/partition-reads.ts'
 import { Queries, type QueriesNode } from './queries/queries.ts'
-import type { RedisGateway } from './redis/gateway.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {
@@ -107,12 +105,8 @@ export class Gateway implements ClientEffects {
     return this.#listings
   }
 
-  get partitions(): PartitionReads {
-    return this.#queries.partitions
-  }
-
-  get redis(): RedisGateway {
-    return this.#queries.redis
+  get reads(): Pick<Queries, 'partitions' | 'streams' | 'redis' | 'readStream'> {
+    return this.#queries
   }
 
   /** The traffic counters of this node. */
@@ -230,7 +224,7 @@ export class Gateway implements ClientEffects {
   async stop(): Promise<void> {
     this.#endHeartbeats()
     this.#listings.stop()
-    this.#queries.streams.stop()
+    this.#queries.partitions.stop()
     this.#queries.jobs.stop()
     await Promise.all([...this.#sockets].map((socket) => new Promise<void>((closed) => socket.onClose(closed))))
   }
@@ -261,7 +255,7 @@ export class Gateway implements ClientEffects {
       case 'feedable':
         return
       case 'streamChanged':
-        return this.#queries.streams.wake(effect.stream)
+        return this.#queries.partitions.wake(effect.stream)
       case 'pipelineResult':
         return this.#queries.redis.deliver(effect.to.session, effect.result)
       case 'resultStored':

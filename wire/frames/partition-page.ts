@@ -1,6 +1,6 @@
-/** The request and the result of a read with which a protocol adapter reads a partition on its own node. */
+/** The requests and results with which a protocol adapter reads a stream on its own node. */
 
-import type { OffsetRange } from '../model/stream.ts'
+import type { OffsetRange, StreamPage } from '../model/stream.ts'
 import type { OutgoingDelivery } from './deliver.ts'
 
 /** `offset` must be below `end`, and the partition must have reached `end`. */
@@ -24,3 +24,6 @@ export interface PartitionPage {
   /** Set if the next messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
 }
+
+/** The result of a read with a cursor over all partitions, before its messages are encoded. */
+export interface CursorPage extends Omit<StreamPage, 'messages'>, Pick<PartitionPage, 'messages'> {}

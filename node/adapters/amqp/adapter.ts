@@ -15,6 +15,7 @@ import type { Table } from './codec/types.ts'
 import { AmqpConnection } from './connection.ts'
 import { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { LocalReplies } from './methods/local-replies.ts'
+import { StreamBuffers } from './methods/stream-buffers.ts'
 import { startMethod } from './negotiation.ts'
 import { awaitHeader } from './protocol-header.ts'
 import { serverProperties } from './server-properties.ts'
@@ -39,14 +40,23 @@ class AmqpHandler implements ProtocolHandler {
   #stopPolling = () => {}
 
   constructor(host: AdapterHost) {
-    const { access, auditOf, config, countRefused, replica } = host
+    const { access, auditOf, config, countRefused, publicFacts, viewOf, cluster } = host
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
     const localReplies = new LocalReplies((name, address) => {
       return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
     })
-    const services = { replica, unknown, localReplies, auditOf, countRefused }
+    const services = {
+      publicFacts,
+      viewOf,
+      cluster,
+      unknown,
+      localReplies,
+      auditOf,
+      countRefused,
+      streamBuffers: new StreamBuffers(),
+    }
     this.#openChannel = (context, number) => new Channel(context, number, services)
   }
 
@@ -71,7 +81,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn, replica } = this.#host
+    const { config, isDiskFull, largeBodies, logIn } = this.#host
     const connection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -83,7 +93,7 @@ class AmqpHandler implements ProtocolHandler {
       isDiskFull,
       openVirtualHost: (name, user) => {
         const line = { by: user, from: socket.remoteAddress, action: 'openVirtualHost', subject: name }
-        return openVirtualHost(replica, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
+        return openVirtualHost(this.#host, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
       },
       connect: (login, name) => logIn(socket, login, name),
     })

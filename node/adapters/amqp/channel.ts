@@ -6,13 +6,13 @@
 
 import { RawClient } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { AdapterHost, ReplicaView } from '../shared/adapter.ts'
+import type { AdapterHost } from '../shared/adapter.ts'
 import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 import { asAmqpError, errorCodeOf } from './errors.ts'
 import type { UnknownArguments } from './mapping/unknown-arguments.ts'
-import { Consumers } from './methods/consumers.ts'
+import { type ConsumerServices, Consumers } from './methods/consumers.ts'
 import { Exchanges } from './methods/exchanges.ts'
 import type { LocalReplies } from './methods/local-replies.ts'
 import { Publisher } from './methods/publisher.ts'
@@ -24,8 +24,7 @@ import { hostRemoved } from './virtual-host.ts'
 type Publish = Methods['basic.publish']
 
 /** What all channels of a node share. */
-export interface ChannelServices extends Pick<AdapterHost, 'auditOf' | 'countRefused'> {
-  readonly replica: ReplicaView
+export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'auditOf' | 'countRefused'> {
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
 }
@@ -59,16 +58,16 @@ export class Channel implements ReceivingChannel {
   #isClosed = false
 
   constructor(context: ChannelContext, number: number, services: ChannelServices) {
-    const { replica, unknown, localReplies, auditOf } = services
+    const { publicFacts, unknown, localReplies, auditOf } = services
     this.#countRefused = services.countRefused
     const { host } = context
     this.#context = context
     this.#raw = RawClient.of(context.client)
     this.#replies = new ReplyAddress(host, this.#raw, localReplies)
-    this.#queues = new Queues(host, this.#raw, replica, unknown)
-    this.#exchanges = new Exchanges(host, this.#raw, replica, auditOf)
-    this.#consumers = new Consumers(context, this.#raw, replica, number, this.#replies)
-    this.#publisher = new Publisher(context, this.#raw, replica, this.#replies, localReplies)
+    this.#queues = new Queues(host, this.#raw, services, unknown)
+    this.#exchanges = new Exchanges(host, this.#raw, publicFacts, auditOf)
+    this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies)
+    this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {

@@ -35,11 +35,11 @@ export interface ReplicaNode {
 }
 
 export class Brokers {
-  readonly #host: Pick<AdapterHost, 'cluster' | 'config' | 'replica'>
+  readonly #host: Pick<AdapterHost, 'cluster' | 'config' | 'publicFacts'>
   #address = ''
   #stopPolling = () => {}
 
-  constructor(host: Pick<AdapterHost, 'cluster' | 'config' | 'replica'>) {
+  constructor(host: Pick<AdapterHost, 'cluster' | 'config' | 'publicFacts'>) {
     this.#host = host
   }
 
@@ -84,20 +84,21 @@ export class Brokers {
 
   /** Advertises this node's address, and advertises it again whenever the cluster has marked the node as lost. */
   start(address: string): void {
-    const { cluster, config, replica } = this.#host
+    const { cluster, config, publicFacts } = this.#host
     this.#address = address
     this.#stopPolling = every(systemClock, POLL_MS, () => {
       const isKnown = cluster
         .endpoints(PROTOCOL)
         .some((each) => each.isRunning && each.node === config.id && each.address === address)
-      if (!isKnown && replica.version >= STREAMS_VERSION) cluster.advertise(PROTOCOL, address)
+      if (!isKnown && publicFacts.version >= STREAMS_VERSION) cluster.advertise(PROTOCOL, address)
     })
   }
 
   /** Marks this node's address as stopped, so that the other nodes direct clients elsewhere. */
   stop(): void {
     this.#stopPolling()
-    if (this.#host.replica.version >= STREAMS_VERSION) this.#host.cluster.advertise(PROTOCOL, this.#address + STOPPED)
+    if (this.#host.publicFacts.version >= STREAMS_VERSION)
+      this.#host.cluster.advertise(PROTOCOL, this.#address + STOPPED)
   }
 }
 

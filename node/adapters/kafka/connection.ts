@@ -70,7 +70,7 @@ export class KafkaConnection {
     this.#address = socket.remoteAddress ?? ''
     this.#onError = onError
     this.#login = new ConnectionLogin((login) => {
-      if (host.replica.version < STREAMS_VERSION && host.cluster.isReady) {
+      if (host.publicFacts.version < STREAMS_VERSION && host.cluster.isReady) {
         throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
       }
       return host.logIn(socket, login, `kafka ${this.#clientId}`.slice(0, 200))
@@ -212,6 +212,7 @@ export class KafkaConnection {
       isLarge,
       address: this.#address,
       raw,
+      view: host.viewOf(raw.session),
       signal: this.#stop.signal,
       may: (permission, subject) => host.may(raw.session, permission, subject),
       catchUp: () => {

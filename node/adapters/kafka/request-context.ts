@@ -2,6 +2,7 @@
 import type { RawClient } from '../../../client/raw/index.ts'
 import type { Permission } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import type { SessionView } from '../shared/session-view.ts'
 import type { Brokers } from './brokers.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'
 import type { KafkaOptions } from './options.ts'
@@ -28,7 +29,8 @@ export interface RequestContext extends Services {
   readonly raw: RawClient
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
-  /** The permission check for everything that is read from the replica. */
+  /** What the session may read from the replica. */
+  readonly view: SessionView
   may(permission: Permission, subject?: string): boolean
   /**
    * Resolves when the replica has applied everything that was confirmed before the request. All calls of one request

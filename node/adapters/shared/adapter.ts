@@ -7,14 +7,8 @@
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
-import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
-import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
-import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
-import type { Permission, Permissions } from '../../../wire/model/permissions.ts'
-import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
-import type { PartitionOffsets, StreamCounts, StreamMetadata } from '../../../wire/model/stream.ts'
+import type { Permission } from '../../../wire/model/permissions.ts'
 import type { Access } from '../../auth/access.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
@@ -23,6 +17,7 @@ import type { Broadcasts } from './broadcasts.ts'
 import type { Login } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { RedisServices } from './redis.ts'
+import type { PublicFacts, SessionView } from './session-view.ts'
 
 export type { Clock } from '../../../raft/index.ts'
 
@@ -52,89 +47,6 @@ export type AdapterList = Readonly<Record<string, Adapter>>
 /** The node options that a list of adapters adds. */
 export type OptionsOfAdapters<List extends AdapterList> = {
   readonly [Name in keyof List]?: List[Name] extends Adapter<infer Options> ? Options : never
-}
-
-interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
-  /** The settings that an operator has overridden. */
-  readonly overridden?: readonly string[]
-  /** The running redrives and moves of the queue's messages, and the most recent finished ones. */
-  readonly redrives?: readonly {
-    readonly redrive: number
-    readonly to?: string
-    readonly perSecond?: number
-    readonly moved: number
-    readonly isDone: boolean
-    readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
-  }[]
-}
-
-export interface ReplicaBinding {
-  readonly key: string
-  readonly arguments: string
-  /** A queue, a stream or an exchange. With `isAbsent` the binding is suspended, and routes nothing. */
-  readonly to: { readonly name: string; readonly isAbsent?: boolean }
-}
-
-/**
- * Synchronous reads from the node's replica, by full names. The replica has applied every command whose result the
- * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
- * command entitles its client to.
- */
-export interface ReplicaView {
-  /** The machine version in force. */
-  readonly version: number
-  /** The prefixes of the virtual hosts. */
-  readonly prefixes: ReadonlySet<string>
-  exchangeSettings(name: string): ExchangeSettings | undefined
-  exchangeProtocol(name: string): ProtocolSettings | undefined
-  /**
-   * The exchange's bindings, oldest first. The array and its items keep their identity until they change, so they can
-   * be used as cache keys.
-   */
-  bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
-  declaredExchanges(): Iterable<{ readonly name: string }>
-  /** Whether a message to this exchange may reach an exchange that routes by headers. */
-  mayReachHeaders(name: string): boolean
-  /** Whether any exchange hashes the header of this name. */
-  hashesHeader(name: string): boolean
-  /** Undefined: there is no such user. */
-  user(name: string): Permissions | undefined
-  /** Whether a queue or a stream has this name. */
-  kindOf(name: string): 'queue' | 'stream' | undefined
-  streamBrief(name: string): StreamCounts | undefined
-  streamOutline(name: string): StreamMetadata | undefined
-  streamOutlines(): StreamMetadata[]
-  partition(
-    stream: string,
-    number: number,
-  ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
-  consumerGroup(name: string): KafkaGroupView | undefined
-  consumerGroups(): Iterable<KafkaGroupView>
-  /** Whether an open Kafka transaction is about to commit an offset of the group for this partition. */
-  isCommitting(group: string, stream: string, partition: number): boolean
-  queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
-  /** Takes longer than `queueBrief`, since it counts the consumers. */
-  queueFigures(name: string): ReplicaQueue | undefined
-  queueSummaries(): Iterable<{ readonly name: string }>
-  /** The session that the queue is exclusive to. */
-  ownerOf(queue: string): number | undefined
-  /** Whether the queue receives the dead letters of other queues, and the names of the queues that send them here. */
-  keepsDeadLetters(queue: string): boolean
-  deadLetterSources(queue: string): string[]
-}
-
-/**
- * Reads the messages of single partitions, without checking permissions. Calls reject with MeshError: NotFound,
- * OffsetGone, or Overloaded while the node fetches the messages from a peer.
- */
-interface PartitionReader {
-  read(read: PartitionRead): Promise<PartitionPage>
-  /** Returns an upper bound of the timestamps of the partition's messages. */
-  latestTimestamp(stream: string, partition: number): Promise<number>
-  /** Returns an offset from which to search for a timestamp: all messages before it have earlier timestamps. */
-  findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number>
-  /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
-  watch(stream: string, onChange: () => void): () => void
 }
 
 /** The cluster, as this node knows it. */
@@ -171,7 +83,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** The validated fields of the adapter's node option. */
   readonly options: Omit<Options, 'listen'>
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
-  readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may'>
+  readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may' | 'permissionsOf'>
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, permission: Permission, subject?: string) => boolean
   /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
@@ -183,8 +95,9 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly countRefused: (code: ErrorCode, count: number) => void
   readonly cluster: Cluster
   readonly coordinator: Coordinator
-  readonly replica: ReplicaView
-  readonly partitions: PartitionReader
+  readonly publicFacts: PublicFacts
+  /** The only way to read queues, streams, groups and keys from the replica. */
+  readonly viewOf: (session: number) => SessionView
   readonly redis: RedisServices
   readonly broadcasts: Broadcasts
   /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */

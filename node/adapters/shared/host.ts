@@ -4,11 +4,10 @@ import type { Client, ConnectOptions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Access } from '../../auth/access.ts'
 import { backgroundClock } from '../../base/clock.ts'
-import type { NodeConfig } from '../../config/config.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
-import type { AdapterHost, AdapterList, ReplicaView } from './adapter.ts'
+import type { AdapterHost, AdapterList } from './adapter.ts'
 import { credentialsOf, type Login } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { TcpServer } from './tcp-server.ts'
@@ -28,32 +27,18 @@ const LARGE_BODIES_SHARE = 0.5
  */
 const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
+type Logins = 'logIn' | 'connectAs' | 'accessKey' | 'rejectLogin'
+
 /** What the adapters need from their node. */
-export interface NodeContext
-  extends Pick<
-    AdapterHost,
-    | 'cluster'
-    | 'coordinator'
-    | 'partitions'
-    | 'redis'
-    | 'broadcasts'
-    | 'may'
-    | 'userOf'
-    | 'isAttached'
-    | 'auditOf'
-    | 'countRefused'
-  > {
-  readonly config: NodeConfig
+export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | Logins> {
   readonly certificates: Certificates | undefined
   readonly access: Access
-  readonly replica: ReplicaView
   /** Connects an in-process SDK client on behalf of a remote client. */
   readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */
   readonly ready: () => Promise<void>
   /** Whether the node can take one more client. */
   readonly hasCapacity: () => boolean
-  readonly isDiskFull: () => boolean
 }
 
 /** Returns the servers by adapter name. They are not started yet. */

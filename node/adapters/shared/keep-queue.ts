@@ -3,7 +3,7 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-settings.ts'
-import type { AdapterHost } from './adapter.ts'
+import type { SessionView } from './session-view.ts'
 
 /**
  * Declares a queue that another protocol has created: these settings replace the defaults of that protocol. If they
@@ -29,11 +29,11 @@ export async function joinQueue(
  */
 export async function keepQueue(
   client: { command(command: ControlCommand): Promise<unknown> },
-  replica: Pick<AdapterHost['replica'], 'queueBrief'>,
+  view: SessionView,
   queue: string,
 ): Promise<boolean> {
   // A queue with the settings of a protocol was declared before, and needs no log entry.
-  if (replica.queueBrief(queue)?.protocol !== undefined) return true
+  if (view.queueInfo(queue)?.protocol !== undefined) return true
   try {
     await client.command({ type: 'configureQueue', queue, settings: {}, ifProtocol: null })
     return true

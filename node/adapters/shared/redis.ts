@@ -1,26 +1,8 @@
 /** The node's services for the Redis adapter (wire/redis/operations.ts). */
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
-
-/** Reads from the node's replica, which may lag behind the leader. It checks no permissions. */
-interface RedisView {
-  describe(name: string): KeyDescription
-  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
-  whyUnusable(name: string): string | undefined
-  /** The ids of sealed entries that the transaction would be missing if it were applied now. */
-  needsOf(transaction: RedisTransaction): Need[]
-  /** How many elements could be popped from the list now. */
-  poppable(name: string): number
-  /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
-  unread(name: string, group: string): number | undefined
-  /** An upper bound of the number of keys. */
-  readonly size: number
-  /** Collects the names of the keys that pass the test. The generator yields after each time slice. */
-  names(test: (name: string) => boolean): Generator<undefined, string[]>
-}
+import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
 
 export interface RedisServices {
-  readonly view: RedisView
   /**
    * From `begin` until `end` or the next `begin`, the messages in the session's results stay on disk, even if they are
    * removed from their lists or streams.

@@ -2,6 +2,7 @@
 import type { RawClient } from '../../../client/raw/index.ts'
 import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import type { SessionView } from '../shared/session-view.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from './codec/errors.ts'
 import type { Fields, Values } from './codec/shapes.ts'
 import type { SqsOptions } from './options.ts'
@@ -14,6 +15,8 @@ export interface Call {
   readonly host: AdapterHost<SqsOptions>
   /** An SDK client with the permissions of the caller. All requests with the same access key share it. */
   readonly client: RawClient
+  /** What the caller may read from the replica. */
+  readonly view: SessionView
   /** Empty in an open cluster. */
   readonly user: string
   /** The region of the signature. */

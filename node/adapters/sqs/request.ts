@@ -121,7 +121,8 @@ export class PendingRequest {
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
     const traceHeader = this.#request.headers['x-amzn-trace-id'] as string | undefined
-    const call: Call = { host, client, user, region, path, traceHeader, baseUrl: this.#baseUrl, signal: this.#signal }
+    const [view, baseUrl] = [host.viewOf(client.session), this.#baseUrl]
+    const call: Call = { host, client, view, user, region, path, traceHeader, baseUrl, signal: this.#signal }
     const request = { action: this.#action, input, from: this.#request.socket.remoteAddress }
     const result = (await reported(call, request, () => operation.handle(call, input as never))) ?? {}
     const body = encode(result)

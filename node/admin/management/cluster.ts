@@ -26,7 +26,7 @@ export async function overview(call: Call): Promise<object> {
   const { report, source } = call
   const view = new View(call)
   const totals = new QueueTotals()
-  await view.visitQueues(({ summary }) => totals.add(summary, source))
+  await view.visitQueues(({ counts }) => totals.add(counts, source))
   const { clusterName, node, version } = report.status()
   const objects = { queues: totals.queues, consumers: totals.sums.consumers }
   const common = {
@@ -79,7 +79,7 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
   const view = new View(call)
   if (only !== undefined) view.checkHost(only)
   const hosts = new Map((only === undefined ? await view.hosts() : [only]).map((name) => [name, new QueueTotals()]))
-  await view.visitQueues(({ vhost, summary }) => hosts.get(vhost)?.add(summary, call.source), only)
+  await view.visitQueues(({ vhost, counts }) => hosts.get(vhost)?.add(counts, call.source), only)
   const states = membersOf(call).map(({ id, connected }) => [id, connected ? 'running' : 'nodedown'])
   const common = {
     description: '',

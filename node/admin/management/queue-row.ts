@@ -2,7 +2,7 @@
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../wire/model/stream.ts'
 import type { Call } from './source.ts'
-import { depthFields, messageStats, summaryOfStream } from './stats.ts'
+import { countsOfStream, depthFields, messageStats } from './stats.ts'
 import type { HostedQueue } from './view.ts'
 
 /**
@@ -25,18 +25,18 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
     members: voters.map(({ id }) => id),
     online: voters.filter(({ connected }) => connected).map(({ id }) => id),
   }
-  return ({ vhost, name, summary }) => {
-    if (summary.id === undefined) {
-      const stream = source.replica.machine.streams.counts(summary.name)
+  return ({ vhost, name, counts }) => {
+    if (counts.id === undefined) {
+      const stream = source.replica.machine.streams.counts(counts.name)
       return stream && { name, vhost, node: leader, ...streamFields(stream), ...replicas }
     }
-    const figures = source.replica.machine.queues.statsWithoutBindings(summary.name)
-    if (figures === undefined) return undefined
-    const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
+    const stats = source.replica.machine.queues.statsWithoutBindings(counts.name)
+    if (stats === undefined) return undefined
+    const { amqp, exclusive } = stats as Pick<QueueSettings, 'amqp' | 'exclusive'>
     // The cluster deletes a queue that is not durable with its last consumer, which AMQP calls auto-delete.
     const {
-      durable = figures.durable && !exclusive,
-      autoDelete = !figures.durable,
+      durable = stats.durable && !exclusive,
+      autoDelete = !stats.durable,
       hasDefaultType: _,
       ...rest
     } = amqp ?? {}
@@ -44,9 +44,9 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
     const declared: Record<string, unknown> = { ...rest, 'x-queue-type': type }
     const policy: Record<string, number> = {}
     for (const setting of Object.keys(policyKeys) as (keyof typeof policyKeys)[]) {
-      const value = figures[setting]
+      const value = stats[setting]
       if (value === undefined) continue
-      if (figures.overridden?.includes(setting)) policy[policyKeys[setting]] = value
+      if (stats.overridden?.includes(setting)) policy[policyKeys[setting]] = value
       else declared[`x-${policyKeys[setting]}`] ??= value
     }
     return {
@@ -55,15 +55,15 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
       type,
       node: leader,
       state: 'running',
-      paused: figures.paused,
+      paused: stats.paused,
       durable,
       auto_delete: autoDelete,
       exclusive,
       arguments: declared,
       effective_policy_definition: policy,
-      consumers: figures.consumers,
-      message_stats: messageStats(figures, source.rates.ratesOf(summary.id)),
-      ...depthFields(figures),
+      consumers: stats.consumers,
+      message_stats: messageStats(stats, source.rates.ratesOf(counts.id)),
+      ...depthFields(stats),
       ...(type === 'quorum' && replicas),
     }
   }
@@ -82,6 +82,6 @@ function streamFields(stream: StreamCounts): object {
     effective_policy_definition: {},
     consumers: 0,
     message_stats: { publish: stream.appended },
-    ...depthFields(summaryOfStream(stream)),
+    ...depthFields(countsOfStream(stream)),
   }
 }

@@ -76,7 +76,7 @@ async function sorted(queues: HostedQueue[], query: URLSearchParams, describe: D
   await visitAll(queues, (queue) => {
     const value = path && fieldOf(describe(queue), path)
     const key = typeof value === 'string' ? value : typeof value === 'object' ? 0 : Number(value ?? -1)
-    keyed.push({ vhost: queue.vhost, name: queue.name, summary: queue.summary, key })
+    keyed.push({ vhost: queue.vhost, name: queue.name, counts: queue.counts, key })
   })
   return await sortAll(
     keyed,

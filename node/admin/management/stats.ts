@@ -8,13 +8,13 @@ type Depth = Pick<QueueView, 'ready' | 'unsettled' | 'delayed'>
 type Counters = Pick<QueueView, 'published' | 'delivered' | 'redelivered' | 'settled'>
 
 /** The stats of a queue, or of a stream. A stream has no `id`, and no rates. */
-export type Summary = Depth & Counters & Pick<QueueView, 'name' | 'consumers'> & { readonly id?: number }
+export type QueueCounts = Depth & Counters & Pick<QueueView, 'name' | 'consumers'> & { readonly id?: number }
 
 /**
  * Returns the stats of a stream in the form of a queue's. All stored messages count as ready, and the numbers about
  * consumers are 0.
  */
-export function summaryOfStream({ name, messages, appended, delayed }: StreamCounts): Summary {
+export function countsOfStream({ name, messages, appended, delayed }: StreamCounts): QueueCounts {
   const unknown = { unsettled: 0, delivered: 0, redelivered: 0, settled: 0, consumers: 0 }
   return { name, ready: messages, delayed, published: appended, ...unknown }
 }
@@ -63,7 +63,7 @@ export class QueueTotals {
   /** The summed rates. Undefined if the rates of any of the queues are unknown. */
   rates: Record<keyof QueueRates, number> | undefined = { published: 0, delivered: 0, settled: 0 }
 
-  add(queue: Summary, source: ManagementSource): void {
+  add(queue: QueueCounts, source: ManagementSource): void {
     this.queues++
     for (const field of summed) this.sums[field] += queue[field]
     if (queue.id === undefined) return

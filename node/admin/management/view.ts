@@ -13,13 +13,13 @@ import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import { visitAll } from './slices.ts'
 import type { Call } from './source.ts'
-import { type Summary, summaryOfStream } from './stats.ts'
+import { countsOfStream, type QueueCounts } from './stats.ts'
 
 /** A queue or stream, with the names that AMQP clients use. */
 export interface HostedQueue {
   readonly vhost: string
   readonly name: string
-  readonly summary: Summary
+  readonly counts: QueueCounts
 }
 
 export class View {
@@ -67,23 +67,23 @@ export class View {
       throw notPermitted(missingPermission(user.name, 'queues', fullName))
     }
     const stream = this.#machine.streams.counts(fullName)
-    const summary = stream === undefined ? this.#machine.queues.get(fullName) : summaryOfStream(stream)
-    if (summary === undefined || !this.#seesQueue(fullName)) throw notFound()
-    return { vhost, name, summary }
+    const counts = stream === undefined ? this.#machine.queues.get(fullName) : countsOfStream(stream)
+    if (counts === undefined || !this.#seesQueue(fullName)) throw notFound()
+    return { vhost, name, counts }
   }
 
   /** Visits the user's queues and streams in time slices: all of them, or those of one virtual host. */
   visitQueues(visit: (queue: HostedQueue) => void, only?: string): Promise<void> {
-    return visitAll(this.#summaries(), (summary) => {
-      const vhost = this.#hostOf(summary.name)
-      if ((only !== undefined && vhost !== only) || !this.#seesQueue(summary.name)) return
-      visit({ vhost, name: this.#namespaceOf(vhost).localName(summary.name), summary })
+    return visitAll(this.#allCounts(), (counts) => {
+      const vhost = this.#hostOf(counts.name)
+      if ((only !== undefined && vhost !== only) || !this.#seesQueue(counts.name)) return
+      visit({ vhost, name: this.#namespaceOf(vhost).localName(counts.name), counts })
     })
   }
 
-  *#summaries(): Iterable<Summary> {
+  *#allCounts(): Iterable<QueueCounts> {
     yield* this.#machine.queues.all()
-    for (const stream of this.#machine.streams.allCounts()) yield summaryOfStream(stream)
+    for (const stream of this.#machine.streams.allCounts()) yield countsOfStream(stream)
   }
 
   /**

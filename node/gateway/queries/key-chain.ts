@@ -6,16 +6,14 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import type { OffsetRange } from '../../../wire/model/stream.ts'
 import type { Machine } from '../../machine/index.ts'
-import type { SegmentReader } from '../../streams/segment-reader.ts'
-import { messageOf, PAGE_BYTES_MAX, pageBytesOf, type StreamBodies } from './stream-bodies.ts'
+import { PAGE_BYTES_MAX, type PartitionReader, pageBytesOf } from './partition-reader.ts'
 
 /** The most links that one query follows. Each link into a segment costs a binary search of the segment's pages. */
 const LINKS_MAX = 256
 
 export interface ChainSource {
   readonly machine: Pick<Machine, 'streams'>
-  readonly bodies: StreamBodies
-  readonly segments: SegmentReader
+  readonly reader: PartitionReader
 }
 
 /** Asks for the key's messages from `from` (inclusive) to `end` (exclusive). The walk starts at the message `last`. */
@@ -36,16 +34,12 @@ export type Chain =
     }
   /** The chain is too long for one answer, and continues at this offset. */
   | { readonly earlier: number }
-  /**
-   * The message just below `lostUntil` is missing. With `isFinal`, it is lost from a segment for good. Otherwise it is
-   * missing from this node's log, and with `isLost` from the logs of all members.
-   */
-  | { readonly lostUntil: number; readonly isFinal: boolean; readonly isLost?: boolean | undefined }
+  /** The message just below `lostUntil` is lost on all members. */
+  | { readonly lostUntil: number }
 
-interface Link {
-  readonly message: OutgoingDelivery
-  readonly previous: number | undefined
-}
+type Link =
+  | { readonly message: OutgoingDelivery; readonly previous: number | undefined }
+  | { readonly lostUntil: number }
 
 export async function readChain(source: ChainSource, { stream, key, from, end, last }: ChainQuery): Promise<Chain> {
   const messages: OutgoingDelivery[] = []
@@ -69,23 +63,20 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
 }
 
 /** Reads the message at `offset` and its link to the previous one. Undefined if retention has removed the message. */
-async function linkAt({ machine, bodies, segments }: ChainSource, stream: string, offset: number) {
-  const location = machine.streams.placeOf(stream, offset)
-  if (location === undefined) return undefined
-  const linked = (message: OutgoingDelivery, run: { offset: number; previous: number | undefined }): Link => {
-    return { message, previous: offset > run.offset ? offset - 1 : run.previous }
+async function linkAt({ machine, reader }: ChainSource, stream: string, offset: number): Promise<Link | undefined> {
+  const makePlan = () => {
+    const place = machine.streams.placeOf(stream, offset)
+    if (place === undefined) return { runs: [] }
+    if (!('envelope' in place))
+      return { runs: [], sealed: { partition: 0, segment: place, offset, end: offset + 1, skipped: [] } }
+    const position = place.position + offset - place.offset
+    return { runs: [{ partition: 0, offset, count: 1, index: place.index, position }], run: place }
   }
-  if ('envelope' in location) {
-    const position = location.position + offset - location.offset
-    const { messages, isLost } = await bodies.logged([
-      { partition: 0, offset, count: 1, index: location.index, position },
-    ])
-    return messages[0] === undefined ? { lostUntil: offset + 1, isFinal: false, isLost } : linked(messages[0], location)
-  }
-  const read = await segments.read(location, offset, 1, 1)
-  if (!('runs' in read)) return { lostUntil: offset + 1, isFinal: true }
-  const run = read.runs[0]!
-  const message = messageOf(run, offset - run.offset)
-  // Copy the message, because a view would keep all the segment pages that were read in memory.
-  return linked({ ...message, message: new Uint8Array(message.message) }, run)
+  const { plan, record, messages, lost } = await reader.readPlanned(stream, makePlan, 1)
+  if (lost !== undefined) return { lostUntil: offset + 1 }
+  const [run, found] = [record ?? plan.run, messages[0]]
+  if (run === undefined || found === undefined) return undefined
+  // Copy a sealed message, because a view would keep all the segment pages that were read in memory.
+  const message = record === undefined ? found : { ...found, message: new Uint8Array(found.message) }
+  return { message, previous: offset > run.offset ? offset - 1 : run.previous }
 }

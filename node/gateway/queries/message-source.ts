@@ -4,7 +4,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
-import type { PartitionReads } from './partition-reads.ts'
+import type { PartitionReader } from './partition-reader.ts'
 
 /** The time budget of one query, milliseconds. */
 export const SEARCH_MS = 1_000
@@ -13,7 +13,7 @@ export const SEARCH_MS = 1_000
 export interface MessageSource {
   readonly machine: Machine
   readonly bodies: BodyReader
-  readonly partitions: Pick<PartitionReads, 'read'>
+  readonly partitions: Pick<PartitionReader, 'read'>
   readonly clock: Clock
 }
 

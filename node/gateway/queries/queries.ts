@@ -6,6 +6,7 @@
 import { type Clock, isInvariantError } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
+import type { CursorPage } from '../../../wire/frames/partition-page.ts'
 import {
   type BackupCursor,
   type BackupPart,
@@ -17,6 +18,7 @@ import {
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
+import type { StreamCursor } from '../../../wire/model/stream.ts'
 import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
 import type {
@@ -42,11 +44,11 @@ import { listMessages, unreadOf } from './list.ts'
 import type { Listings } from './listings.ts'
 import { locateMessages } from './locate.ts'
 import type { MessageSource } from './message-source.ts'
-import { PartitionReads } from './partition-reads.ts'
+import { noSuchStreamError, PartitionReader } from './partition-reader.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryPermissions } from './permissions.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
-import { noSuchStreamError, StreamReads } from './stream-reads.ts'
+import { encodePage, StreamReads } from './stream-reads.ts'
 import { findUnread, withStreams } from './unread/find.ts'
 import { listUnread } from './unread/scan.ts'
 import { userQuery } from './users.ts'
@@ -97,7 +99,7 @@ export interface QueriesNode {
 
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
-  readonly partitions: PartitionReads
+  readonly partitions: PartitionReader
   readonly redis: RedisGateway
   readonly jobs: JobWaits
   readonly #jobReads: JobReads
@@ -133,9 +135,9 @@ export class Queries implements QueryHandler {
     this.#audit = new QueryAudit(access)
     this.#dryRuns = new DryRuns(clock)
     const sources = { replica, bodies, segments: () => node.segments.reader, clock }
-    this.streams = new StreamReads(sources)
-    this.partitions = new PartitionReads(sources, this.streams)
-    this.redis = new RedisGateway(sources, this.streams)
+    this.partitions = new PartitionReader(sources)
+    this.streams = new StreamReads(sources, this.partitions)
+    this.redis = new RedisGateway(sources, this.partitions)
     this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
     this.#jobReads = new JobReads(replica.machine, bodies)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)
@@ -150,10 +152,7 @@ export class Queries implements QueryHandler {
     }
     const isLongPoll = (query.waitMs ?? query.cursor) !== undefined
     const scheduler = isLongPoll ? session.longPollScheduler : session.queryScheduler
-    if (!scheduler.take()) {
-      refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
-      return
-    }
+    if (!scheduler.take()) return refuse(session, query, tooManyQueries())
     this.#audit.allowed(session, query)
     const ready = (read: () => unknown) => scheduler.ready(() => this.#answerNow(session, query, read))
     const fail = (failure: unknown) =>
@@ -171,6 +170,32 @@ export class Queries implements QueryHandler {
     if (query.consistent !== true) return answer()
     if (query.waitMs !== undefined) this.jobs.expect(query)
     this.#replica.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
+  }
+
+  /**
+   * Reads for an adapter as the query `readStream` does, within the same limits of the session, but encodes nothing.
+   * `check` is called after the wait, and throws if the session may no longer read the stream.
+   */
+  readStream(session: ClientSession, name: string, cursor: StreamCursor, check: () => void): Promise<CursorPage> {
+    const scheduler = session.longPollScheduler
+    return new Promise((resolve) => {
+      if (!scheduler.take()) throw tooManyQueries()
+      this.streams.whenReadable(name, cursor, (unseen) => {
+        const reading = this.#serialize(session, () => {
+          check()
+          return this.streams.read(name, unseen)
+        })
+        const ready = (messages: CursorPage['messages']) =>
+          scheduler.ready(() => {
+            resolve(reading)
+            return messages.reduce((bytes, { message }) => bytes + message.length, 0)
+          })
+        reading.then(
+          ({ messages }) => ready(messages),
+          () => ready([]),
+        )
+      })
+    })
   }
 
   /** Calls `done` at once, or when the wait of a long poll is over. That wait may advance the query's cursor. */
@@ -206,6 +231,8 @@ export class Queries implements QueryHandler {
   #reading(query: Query, session: ClientSession, outcome?: JobOutcome): (() => Promise<unknown>) | undefined {
     const { user } = session
     const { what, name = '', max = 1, message, place } = query
+    const checked = (read: (rights: QueryPermissions) => Promise<unknown>) => async () =>
+      await read(this.#permissionsFor(session, query))
     switch (what) {
       case 'peek':
         return async () => {
@@ -230,51 +257,33 @@ export class Queries implements QueryHandler {
           return page
         }
       case 'inFlight':
-        return async () => {
-          this.#permissionsFor(session, query)
+        return checked(() => {
           const holdings = this.#replica.machine.queues.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
-          return await readHeld(this.#bodies, holdings)
-        }
+          return readHeld(this.#bodies, holdings)
+        })
       case 'readStream':
-        return async () => {
-          this.#permissionsFor(session, query)
-          return await this.streams.read(name, query.cursor!)
-        }
+        return checked(() => this.streams.read(name, query.cursor!).then(encodePage))
       case 'storeValue':
-        return async () => {
-          this.#permissionsFor(session, query)
-          return await this.streams.storedValue(name, query.key ?? '')
-        }
+        return checked(() => this.streams.storedValue(name, query.key ?? ''))
       case 'stream':
-        if (query.timeMs === undefined) return undefined
-        return async () => {
-          this.#permissionsFor(session, query)
-          return await this.streams.infoAt(name, query.timeMs!)
-        }
+        return query.timeMs === undefined ? undefined : checked(() => this.streams.infoAt(name, query.timeMs))
       case 'job':
       case 'jobs':
-        return async () => {
-          this.#permissionsFor(session, query)
-          return await this.#jobReads.read(query, outcome)
-        }
+        return checked(() => this.#jobReads.read(query, outcome))
       case 'queuePage':
-        return async () => {
-          const rights = this.#permissionsFor(session, query)
-          return await this.#listings.queuePage(query, (queue) => rights.seesQueue(queue))
-        }
+        return checked((rights) => this.#listings.queuePage(query, (queue) => rights.seesQueue(queue)))
       case 'connections':
         return () => this.#listings.connections(query)
       case 'find':
         if (message === undefined) return undefined
-        return async () => {
-          const rights = this.#permissionsFor(session, query)
+        return checked(async (rights) => {
           const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
           const seesQueue = (queue: string) => rights.seesQueue(queue)
           if (query.unread === true) return await findUnread(this.#source, query, seesQueue)
           const found = await findMessage(this.#replica.machine, this.#bodies, message, this.#clock, isVisible)
           return withStreams(this.#replica.machine, found, seesQueue)
-        }
+        })
       case 'dryRun':
         return async () => {
           const result = await this.#dryRuns.answer(session, this.#replica.machine, query)
@@ -291,7 +300,7 @@ export class Queries implements QueryHandler {
   }
 
   /** Runs `read` after the session's previous read has finished. */
-  #serialize(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
+  #serialize<Value>(session: ClientSession, read: () => Promise<Value>): Promise<Value> {
     const last = this.#readings.get(session) ?? Promise.resolve()
     const reading = last.then(read, read)
     this.#readings.set(session, reading)
@@ -475,6 +484,10 @@ function routeOf(machine: Machine, topic: string, to: ExchangeMessage | undefine
     for (const source of boundTo) bytes += ROUTE_BYTES_MIN + lengthOf(source)
   if (bytes > ANSWER_BYTES_MAX) throw tooLong()
   return route
+}
+
+function tooManyQueries(): MeshError {
+  return new MeshError('Overloaded', 'too many queries are waiting for answers')
 }
 
 function tooLong(): MeshError {

@@ -1,13 +1,13 @@
 /**
- * Serves the SDK's stream readers. A reader has no replicated state: it long-polls its own node for the messages from
- * an offset on.
+ * Serves readers that have a cursor over all partitions of a stream: those of the SDK, and AMQP's consumers. A reader
+ * has no replicated state: it long-polls its own node for the messages from an offset on.
  */
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
+import type { CursorPage, PartitionPage } from '../../../wire/frames/partition-page.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import {
-  noSuchStreamText,
   notAStoreText,
   type OffsetRange,
   replacedStreamText,
@@ -19,41 +19,33 @@ import {
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { readChain } from './key-chain.ts'
 import {
-  type Bodies,
+  messagesMissingError,
+  noSuchStreamError,
   PAGE_BYTES_MAX,
   PAGE_MESSAGES_MAX,
-  StreamBodies,
-  type StreamBodiesOptions,
-} from './stream-bodies.ts'
+  type PartitionReader,
+  type PartitionReaderOptions,
+} from './partition-reader.ts'
 
 /** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
 
-export interface StreamReadsOptions extends StreamBodiesOptions {
-  readonly replica: { readonly machine: Pick<Machine, 'streams'>; readonly isAlone: boolean }
-}
-
 export class StreamReads {
-  readonly #options: StreamReadsOptions
-  readonly #bodies: StreamBodies
-  /**
-   * For each stream, the callbacks of its waiting readers. With `isOver`, a reader must stop waiting unconditionally.
-   */
-  readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
+  readonly #options: PartitionReaderOptions
+  readonly #machine: Pick<Machine, 'streams'>
+  readonly #reader: PartitionReader
 
-  constructor(options: StreamReadsOptions) {
+  constructor(options: PartitionReaderOptions, reader: PartitionReader) {
     this.#options = options
-    this.#bodies = new StreamBodies(options)
+    this.#machine = options.replica.machine
+    this.#reader = reader
   }
 
-  get #machine(): StreamReadsOptions['replica']['machine'] {
-    return this.#options.replica.machine
-  }
-
-  /** Returns the stream's info, including each partition's first offset at or after this wall-clock time. */
-  async infoAt(name: string, wallMs: number): Promise<StreamInfo> {
+  /** Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time. */
+  async infoAt(name: string, wallMs?: number): Promise<StreamInfo> {
     const info = this.#machine.streams.info(name)
     if (info === undefined) throw noSuchStreamError(name)
+    if (wallMs === undefined) return info
     const offsets: number[] = []
     for (const found of this.#machine.streams.findTime(name, wallMs)!) {
       offsets.push(typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs))
@@ -87,62 +79,32 @@ export class StreamReads {
       done(unseen)
     }
     const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), () => end(true))
-    const unwatch = this.watch(name, end)
+    const unwatch = this.#reader.watch(name, end)
   }
 
-  /** Calls `onChange` after each change of the stream, and with true when the node stops. Returns a cancel function. */
-  watch(name: string, onChange: (isOver: boolean) => void): () => void {
-    const waiting = this.#waiting.get(name) ?? new Set()
-    this.#waiting.set(name, waiting.add(onChange))
-    return () => {
-      if (waiting.delete(onChange) && waiting.size === 0) this.#waiting.delete(name)
-    }
-  }
-
-  /** Wakes the stream's waiting readers. Call it when the stream has new messages or was deleted. */
-  wake(name: string, isOver = false): void {
-    for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
-  }
-
-  /** Ends all waits. */
-  stop(): void {
-    for (const name of [...this.#waiting.keys()]) this.wake(name, true)
-  }
-
-  async read(name: string, cursor: StreamCursor): Promise<StreamPage> {
-    const plan = this.#plan(name, cursor)
-    const { offsets, gap, sealed, searched, runs } = plan
-    if (plan.isIncomplete) throw incomplete(name)
-    if (cursor.key !== undefined && searched === undefined) return this.#readKey(name, cursor, cursor.key)
-    if (gap !== undefined) return { offsets, ranges: [], gap }
-    const bodies = await (sealed ? this.#bodies.sealed(sealed) : this.#bodies.logged(runs))
-    const { messages, ranges, missing } = bodies
-    if (searched !== undefined && messages.length === runs.length) {
-      return { ...pageOf(offsets, bodies, searched), isAtEnd: searched.isAtEnd }
-    }
-    if (ranges.length > 0 || missing === undefined)
-      return { ...pageOf(offsets, bodies), ...(searched && { isAtEnd: false }) }
-    // Messages are missing. They may have been sealed or removed during the read, so plan again.
-    const now = this.#plan(name, cursor)
-    const isMoved = now.sealed?.segment.name !== sealed?.segment.name || now.offsets[missing[0]] !== missing[1]
-    if (isMoved || now.gap !== undefined) return this.read(name, cursor)
-    if (sealed !== undefined || bodies.isLost) return { offsets, ranges, gap: missing }
-    throw messagesMissingError(name)
+  async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
+    const { key } = cursor
+    if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
+    const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
+    const { offsets, gap = page.lost, searched, runs } = page.plan
+    if (gap !== undefined) return gapAt(offsets, gap)
+    if (searched === undefined) return pageOf(offsets, page)
+    if (page.messages.length < runs.length) return { ...pageOf(offsets, page), isAtEnd: false }
+    return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }
   }
 
   /** Returns the value of a key in a store, or null if the key has no value. */
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
-    const row = this.store(name).get(key)
-    if (row === undefined) return null
-    const { offset, index, position, timeMs, wallMs, expiresMs } = row
-    const { messages, isLost } = await this.#bodies.logged([{ partition: 0, offset, count: 1, index, position }])
-    if (messages[0] !== undefined) {
+    const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
+      const row = this.store(name).get(key)
+      if (row === undefined) return { runs: [] }
+      const { offset, index, position, timeMs, wallMs, expiresMs } = row
       const expiry = Number.isFinite(expiresMs) && { expiresMs: wallMs + expiresMs - timeMs }
-      return { offset, wallMs, ...expiry, message: messages[0].message }
-    }
-    if (this.store(name).get(key)?.offset !== offset) return this.storedValue(name, key)
-    if (!isLost) throw messagesMissingError(name)
-    throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
+      return { runs: [{ partition: 0, offset, count: 1, index, position }], value: { offset, wallMs, ...expiry } }
+    })
+    if (lost)
+      throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
+    return plan.value === undefined ? null : { ...plan.value, message: messages[0]!.message }
   }
 
   store(name: string): NonNullable<ReturnType<Machine['streams']['storeOf']>> {
@@ -156,10 +118,11 @@ export class StreamReads {
     const plan = this.#machine.streams.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
     if (plan === undefined)
       throw this.#machine.streams.info(name) === undefined ? noSuchStreamError(name) : replaced(name)
+    if (plan.isIncomplete) throw incomplete(name)
     return plan
   }
 
-  async #readKey(name: string, cursor: StreamCursor, key: string): Promise<StreamPage> {
+  async #readKey(name: string, cursor: StreamCursor, key: string): Promise<CursorPage> {
     const machine = this.#machine
     const { maxKeys, partitions } = machine.streams.info(name)!
     if (maxKeys === undefined) throw new MeshError('Precondition', `the stream '${name}' does not keep keys`)
@@ -168,45 +131,39 @@ export class StreamReads {
     const [from = 0, { next } = { next: 0 }] = [offsets[0], partitions[0]]
     if (keyEnd !== undefined && keyEnd >= next) throw messagesMissingError(name)
     const end = Math.max(from, Math.min(keyEnd === undefined ? next : keyEnd + 1, ends[0] ?? next))
-    const source = { machine, bodies: this.#bodies, segments: this.#options.segments() }
+    const source = { machine, reader: this.#reader }
     const last = keyEnd ?? machine.streams.lastOffsetOf(name, key)
     const chain = await readChain(source, { stream: name, key, from, end, last })
     // During the read, the stream may have been replaced, or its messages sealed or removed.
     const now = this.#plan(name, cursor)
-    if ('earlier' in chain) return { offsets, ranges: [], earlier: chain.earlier }
-    if ('messages' in chain) {
-      if (!chain.isWhole && now.gap !== undefined) return { offsets, ranges: [], gap: now.gap }
-      return pageOf(offsets, chain, { partition: 0, end })
-    }
-    const location = machine.streams.placeOf(name, chain.lostUntil - 1)
-    if (location === undefined || !(chain.isFinal || 'envelope' in location)) return this.#readKey(name, cursor, key)
-    if (!chain.isFinal && !chain.isLost) throw messagesMissingError(name)
-    return { offsets, ranges: [], gap: [0, from, Math.min(chain.lostUntil, end) - from] }
+    if ('earlier' in chain) return { offsets, ranges: [], messages: [], earlier: chain.earlier }
+    if ('lostUntil' in chain) return gapAt(offsets, [0, from, Math.min(chain.lostUntil, end) - from])
+    if (!chain.isWhole && now.gap !== undefined) return gapAt(offsets, now.gap)
+    return pageOf(offsets, chain, { partition: 0, end })
   }
 }
 
 /** Builds the answer to a read. `searched` lets the reader advance to `end`: no further message below it is wanted. */
 function pageOf(
   offsets: readonly number[],
-  { messages, ranges }: Bodies,
+  { messages, ranges }: PartitionPage,
   searched?: { readonly partition: number; readonly end: number },
-): StreamPage {
-  const all: readonly OffsetRange[] =
-    searched === undefined ? ranges : [...ranges, [searched.partition, searched.end, 0]]
-  if (messages.length === 0) return { offsets, ranges: all }
-  return { offsets, ranges: all, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
+): CursorPage {
+  if (searched === undefined) return { offsets, messages, ranges }
+  return { offsets, messages, ranges: [...ranges, [searched.partition, searched.end, 0]] }
 }
 
-export function noSuchStreamError(name: string): MeshError {
-  return new MeshError('NotFound', noSuchStreamText(name))
+function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
+  return { offsets, ranges: [], messages: [], gap }
+}
+
+/** Encodes a page for the SDK. */
+export function encodePage({ messages, ...page }: CursorPage): StreamPage {
+  return messages.length === 0 ? page : { ...page, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
 }
 
 function replaced(name: string): MeshError {
   return new MeshError('Precondition', replacedStreamText(name))
-}
-
-export function messagesMissingError(name: string): MeshError {
-  return new MeshError('Overloaded', `this node lacks the next messages of the stream '${name}', and is fetching them`)
 }
 
 function incomplete(name: string): MeshError {

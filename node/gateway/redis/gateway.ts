@@ -2,48 +2,38 @@
  * Serves the Redis adapter of this node: it delivers the results of pipelines, runs reads, and loads the bodies of
  * messages.
  */
-import { MeshError } from '../../../wire/errors.ts'
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import type { Machine, RedisView, StreamSegment } from '../../machine/index.ts'
-import { StreamBodies, type StreamBodiesOptions } from '../queries/stream-bodies.ts'
-import type { StreamReads } from '../queries/stream-reads.ts'
+import type { Entry, EntryRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { Machine, StreamSegment } from '../../machine/index.ts'
+import type { PartitionReader, PartitionReaderOptions } from '../queries/partition-reader.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
-export interface RedisGatewayOptions extends StreamBodiesOptions {
+export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments'> {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'watchQueues' | 'streams'>
-    readonly isAlone: boolean
+    readonly machine: Pick<Machine, 'redis' | 'watchQueues'>
     readonly wallNow: () => number
   }
 }
 
 export class RedisGateway {
   readonly pins = new Pins()
+  readonly messagesAt: PartitionReader['readPinned']
   readonly #replica: RedisGatewayOptions['replica']
-  readonly #streams: StreamReads
-  readonly #bodies: StreamBodies
+  readonly #reader: PartitionReader
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
   readonly #watchers = new Map<string, () => void>()
 
-  constructor(options: RedisGatewayOptions, streams: StreamReads) {
+  constructor(options: RedisGatewayOptions, reader: PartitionReader) {
     this.#replica = options.replica
-    this.#streams = streams
-    this.#bodies = new StreamBodies(options)
-    this.#sealed = new SealedReads(
-      options.segments,
-      ({ name }) => !options.replica.machine.streams.segments().some((each) => each.name === name),
-    )
-  }
-
-  get view(): RedisView {
-    return this.#replica.machine.redis
+    this.#reader = reader
+    this.messagesAt = reader.readPinned.bind(reader)
+    this.#sealed = new SealedReads(options.segments, reader)
   }
 
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined {
-    const result = this.view.read(session, transactions, this.#replica.wallNow())
+    const result = this.#replica.machine.redis.read(session, transactions, this.#replica.wallNow())
     if (result !== undefined) this.pins.add(session, result)
     return result
   }
@@ -68,28 +58,12 @@ export class RedisGateway {
     const { machine } = this.#replica
     if (this.#watchers.size === 0) machine.watchQueues((queue) => this.#watchers.get(queue)?.())
     this.#watchers.set(name, onChange)
-    const unwatch = this.#streams.watch(name, onChange)
+    const unwatch = this.#reader.watch(name, onChange)
     return () => {
       unwatch()
       this.#watchers.delete(name)
       if (this.#watchers.size === 0) machine.watchQueues(undefined)
     }
-  }
-
-  async messagesAt(places: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]> {
-    const messages: Uint8Array[] = []
-    const left = places.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
-    for (let first = 0; first < left.length; ) {
-      const page = await this.#bodies.logged(left.slice(first, first + RUNS_PER_READ))
-      if (page.messages.length === 0) throw new MeshError('Overloaded', 'this node does not have the message any more')
-      for (const { message } of page.messages) {
-        onBytes?.(message.length)
-        messages.push(message)
-        left[first]!.position++
-        if (--left[first]!.count === 0) first++
-      }
-    }
-    return messages
   }
 
   async entriesOf(runs: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
@@ -115,12 +89,10 @@ export class RedisGateway {
     const sealed = new Map(transaction.sealed?.map((each) => [each.streamId, each]))
     for (const need of needs) {
       const { name, streamId } = need
-      const segments = this.view.segmentsOf(name, streamId) ?? []
+      const segments = this.#replica.machine.redis.segmentsOf(name, streamId) ?? []
       const known = sealed.get(streamId) ?? { streamId, offsets: [], runs: [] }
       sealed.set(streamId, await this.pins.during(segments, () => this.#sealed.meet(need, segments, known, attempt)))
     }
     return { ...transaction, sealed: [...sealed.values()] }
   }
 }
-
-const RUNS_PER_READ = 1_024

@@ -2,14 +2,13 @@
  * Reads entries and their ids from the segments of streams, and looks up the ids that the machine needs for a
  * transaction.
  */
-import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
 import type { IdRange, SealedIds } from '../../../wire/redis/operations.ts'
 import type { Entry, Need } from '../../../wire/redis/results.ts'
 import { idAt, type StreamSegment } from '../../machine/index.ts'
-import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
+import type { PartitionReader } from '../queries/partition-reader.ts'
 
 const READ_BYTES_MAX = 512 * 1024
 /**
@@ -35,21 +34,21 @@ const IDS_MAX = 30_000
 const BYTES_MAX = 2 * limits.returnedBytesMax
 
 export class SealedReads {
-  readonly #reader: () => SegmentReader
-  readonly #isRemoved: (segment: StreamSegment) => boolean
+  readonly #segments: () => SegmentReader
+  readonly #reader: PartitionReader
   /** The cached offsets, by stream and entry id. The oldest come first. */
   readonly #offsets = new Map<string, number>()
   /** The total size of the entries in each range of ids that was given to a transaction. */
   readonly #bytes = new WeakMap<IdRange, number>()
 
-  constructor(reader: () => SegmentReader, isRemoved: (segment: StreamSegment) => boolean) {
-    this.#isRemoved = isRemoved
+  constructor(segments: () => SegmentReader, reader: PartitionReader) {
+    this.#segments = segments
     this.#reader = reader
   }
 
   async entries(segment: StreamSegment, first: number, count: number): Promise<Entry[]> {
     const entries: Entry[] = []
-    for await (const run of this.#runs(segment, first, first + count)) {
+    for await (const run of this.#reader.pinnedRuns(segment, first, first + count)) {
       const end = run.isMarker ? 0 : Math.min(first + count, run.offset + run.count)
       for (let offset = Math.max(first, run.offset); offset < end; offset++) {
         const id = idAt(run, offset)
@@ -77,7 +76,11 @@ export class SealedReads {
     const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
     for (const segment of segments) {
       if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
-      for await (const run of this.#runs(segment, Math.max(need.offset, segment.first), Math.min(end, segment.next))) {
+      for await (const run of this.#reader.pinnedRuns(
+        segment,
+        Math.max(need.offset, segment.first),
+        Math.min(end, segment.next),
+      )) {
         if (runs.has(run.offset)) continue
         const provided: IdRange = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
         const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
@@ -123,7 +126,7 @@ export class SealedReads {
       this.#search(segments, part, [first, Math.floor((first + end) / 2), end], found)
     const segment = segments.findLast(({ first }) => first <= middle)!
     const bytes = Math.min(READ_BYTES_MAX, SEARCH_BYTES_PER_ID * ids.length)
-    const read = await this.#reader().read(segment, middle, bytes, high - middle)
+    const read = await this.#segments().read(segment, middle, bytes, high - middle)
     if (!('runs' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
     const [first, last] = [read.runs[0]!, read.runs.at(-1)!]
     const firstId = idAt(first, first.offset)
@@ -139,23 +142,6 @@ export class SealedReads {
     }
     await within(lower, low, first.offset)
     await within(ids.slice(i), last.offset + last.count, high)
-  }
-
-  async *#runs(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRun> {
-    const size = segment.bytes / (segment.next - segment.first)
-    for (let offset = first; offset < end; ) {
-      const bytes = Math.min(READ_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
-      const read = await this.#reader().read(segment, offset, bytes, end - offset)
-      if (!('runs' in read)) {
-        // A node that is short of disk space deletes the files of removed segments even if they are pinned.
-        if (this.#isRemoved(segment)) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
-        throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
-      }
-      for (const run of read.runs) {
-        if (offset < end) yield run
-        offset = run.offset + run.count
-      }
-    }
   }
 
   #remember(segment: StreamSegment, id: bigint, offset: number): void {

@@ -5,7 +5,7 @@ import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { planRows } from './streams/keys.ts'
-import { offsetsOf, planRuns, type ReadPlan } from './streams/streams.ts'
+import { planRuns, type ReadPlan } from './streams/streams.ts'
 
 export class PartitionView {
   readonly #stream: Stream
@@ -22,8 +22,11 @@ export class PartitionView {
     return this.#stream.id
   }
 
+  /** In a compacted partition, not every offset from `first` on has a message. */
   get offsets(): PartitionOffsets {
-    return offsetsOf(this.#stream, this.#partition)
+    const { latest, stable, next } = this.#partition
+    const endsWithDeletion = this.#stream.maxBytes > 0 || (latest !== undefined && latest.completeFrom >= stable)
+    return { first: (latest ?? this.#partition).first, stable, next, endsWithDeletion }
   }
 
   /**

@@ -6,18 +6,14 @@ import { countPresent } from './stats.ts'
 
 /** A live view of a queue's statistics, so a listing of many queues computes only the values that it needs. */
 export class QueueView {
+  readonly id: number
+  readonly name: string
   readonly #queue: Queue
 
   constructor(queue: Queue) {
+    this.id = queue.id
+    this.name = queue.name
     this.#queue = queue
-  }
-
-  get id(): number {
-    return this.#queue.id
-  }
-
-  get name(): string {
-    return this.#queue.name
   }
 
   get ready(): number {

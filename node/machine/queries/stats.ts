@@ -1,9 +1,8 @@
 /** Statistics of queues and sessions, for the node and its users. They are small copies, made on request. */
 
-import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
+import type { BaseQueueStats, RedriveStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
@@ -20,40 +19,6 @@ export interface QueueStats extends QueueStatsWithoutBindings {
 /** The statistics of a queue without its bindings, of which there may be many. */
 export interface QueueStatsWithoutBindings extends BaseQueueStats, ChangeableSettings {
   readonly paused: boolean
-  /** The settings that an operator has set, sorted. They win over those that an application declares. */
-  readonly overridden?: readonly string[]
-  /** Counters since the queue was declared. */
-  readonly published: number
-  readonly delivered: number
-  /** The number of deliveries that consumers have acknowledged or rejected. */
-  readonly settled: number
-  readonly redelivered: number
-  /** Number of messages that left this queue as dead letters. */
-  readonly deadLettered: number
-  /** Redrives and moves of this queue's messages: those under way, and the last ones that are done. */
-  readonly redrives?: readonly RedriveStats[]
-}
-
-export interface RedriveStats {
-  readonly redrive: number
-  /** The queue that the dead letters go to. Undefined: each goes to the one that it came from. */
-  readonly to?: string
-  /** If set, the redrive moves only dead letters that came from this queue. */
-  readonly origin?: string
-  /** If set, the redrive moves only dead letters that came from queues which this user may read. */
-  readonly user?: string
-  readonly reason?: DeathReason
-  readonly perSecond?: number
-  /** All messages of the queue move, and not only dead letters. */
-  readonly isMove?: true
-  /** The maximum number of messages that move. */
-  readonly max?: number
-  readonly moved: number
-  readonly isDone: boolean
-  /**
-   * Set if the transfer stopped before it had moved all messages: the target queue, and whether it was full or deleted.
-   */
-  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 
 export interface SessionInfo {

@@ -1,5 +1,4 @@
 /** Read-only access to the queues and their messages. A query about a queue that does not exist returns undefined. */
-import type { DeadLetterCount } from '../backlog/dead-letter-lists.ts'
 import { keepsDeadLetters } from '../commands/permissions.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
@@ -39,6 +38,25 @@ export class QueuesView extends View {
   readonly overrides = this.query((state) => [...state.overrides])
   /** The names of all queues, sorted. */
   readonly names = this.query((state) => [...state.queues.keys()].sort())
+  /** Whether a queue or a stream has this name. */
+  readonly kindOf = this.query(({ queues, streams }, name: string) =>
+    queues.has(name) ? 'queue' : streams.has(name) ? 'stream' : undefined,
+  )
+  /** The number of receives and blocked pops that wait for messages of the queue, or hold some. */
+  readonly receivesOf = this.query(
+    ({ queues, blockedPops }, name: string) => (queues.get(name)?.receives ?? 0) + blockedPops.countOn(name),
+  )
+  /** The number of ready dead letters in the queue, by origin and reason. */
+  readonly deadLetters = this.query(({ queues }, name: string) => queues.get(name)?.backlog.deadLetters?.counts() ?? [])
+  /** The queues whose `deadLetter` names this one. */
+  readonly deadLetterSources = this.query((state, name: string) => {
+    // An operator's pattern can match any queue.
+    const candidates = state.overrides.namesDeadLetterQueue(name)
+      ? state.queues.values()
+      : state.deadLetterSources.get(name)
+    const sources = [...(candidates ?? [])].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
+    return sources.map((queue) => queue.name)
+  })
 
   get count(): number {
     return this.state.queues.size
@@ -53,12 +71,6 @@ export class QueuesView extends View {
   /** All queues, in the order in which they were made. Queues may come and go while they are listed. */
   *all(): IterableIterator<QueueView> {
     for (const queue of this.state.queues.values()) yield new QueueView(queue)
-  }
-
-  /** Whether a queue or a stream has this name. */
-  kindOf(name: string): 'queue' | 'stream' | undefined {
-    if (this.state.queues.has(name)) return 'queue'
-    return this.state.streams.has(name) ? 'stream' : undefined
   }
 
   /** The name of the consumer's queue. Undefined if the consumer has ended. */
@@ -76,27 +88,6 @@ export class QueuesView extends View {
   isBound(name: string, topic: string): boolean {
     const queue = this.state.queues.get(name)
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
-  }
-
-  /** The number of receives and blocked pops that wait for messages of the queue, or hold some. */
-  receivesOf(name: string): number {
-    return (this.state.queues.get(name)?.receives ?? 0) + this.state.blockedPops.countOn(name)
-  }
-
-  /** The number of ready dead letters in the queue, by origin and reason. */
-  deadLetters(name: string): readonly DeadLetterCount[] {
-    return this.state.queues.get(name)?.backlog.deadLetters?.counts() ?? []
-  }
-
-  /** The queues whose `deadLetter` names this one. */
-  deadLetterSources(name: string): string[] {
-    const { state } = this
-    // An operator's pattern can match any queue.
-    const candidates = state.overrides.namesDeadLetterQueue(name)
-      ? state.queues.values()
-      : state.deadLetterSources.get(name)
-    const sources = [...(candidates ?? [])].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
-    return sources.map((queue) => queue.name)
   }
 
   /** Makes a query that takes the name of a queue from a function of that queue. */

@@ -1,5 +1,4 @@
 /** Read-only access to exchanges, their bindings, and virtual hosts. */
-import type { ExchangeInfo } from '../../../wire/frames/session.ts'
 import { exchangeRows, exchangeState, infoOf } from '../queries/exchanges.ts'
 import { destinationsOf } from '../queries/explain-route.ts'
 import { contentsOf, virtualHostRows } from '../queries/virtual-hosts.ts'
@@ -22,6 +21,16 @@ export class RoutingView extends View {
   /** The virtual hosts other than `/`, in the order of their names. */
   readonly virtualHosts = this.query(virtualHostRows)
   readonly virtualHostContents = this.query(contentsOf)
+  /** The settings of the exchange, in constant time. */
+  readonly exchangeSettings = this.query(({ exchanges }, name: string) => {
+    const exchange = exchanges.get(name)
+    return exchange && infoOf(exchange)
+  })
+  /** Whether a message to this destination reaches a queue or a stream. */
+  readonly isRouted = this.query((state, destination: string) => {
+    const routed = route(state, destination)
+    return !('code' in routed) && isStored(routed)
+  })
 
   get exchangeCount(): number {
     return this.state.exchanges.size
@@ -30,17 +39,5 @@ export class RoutingView extends View {
   /** The prefixes of the virtual hosts other than `/`. */
   get prefixes(): ReadonlySet<string> {
     return this.state.exchanges.virtualHosts
-  }
-
-  /** The settings of the exchange, in constant time. */
-  exchangeSettings(name: string): ExchangeInfo | undefined {
-    const exchange = this.state.exchanges.get(name)
-    return exchange && infoOf(exchange)
-  }
-
-  /** Whether a message to this destination reaches a queue or a stream. */
-  isRouted(destination: string): boolean {
-    const routed = route(this.state, destination)
-    return !('code' in routed) && isStored(routed)
   }
 }

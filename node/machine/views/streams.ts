@@ -14,7 +14,7 @@ import { PartitionView } from '../queries/partitions.ts'
 import { unreadViewOf } from '../queries/queued-messages.ts'
 import { extraCopyBytes } from '../queries/streams/copies.ts'
 import { streamCountsOf } from '../queries/streams/descriptions.ts'
-import { compactedOffsetsAtTime, placeOf, planCompactedRead, storeViewOf } from '../queries/streams/keys.ts'
+import { compactedOffsetsAtTime, keysFrom, placeOf, planCompactedRead } from '../queries/streams/keys.ts'
 import { identityOf, metadataOf, planRead, streamInfoOf } from '../queries/streams/streams.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { StreamTotals } from '../stream/totals.ts'
@@ -33,7 +33,9 @@ export class StreamsView extends View {
     (stream, number: number) => stream.partitions[number] && new PartitionView(stream, number),
   )
   /** A live view of a key-value store. Undefined unless the stream is a store. */
-  readonly storeOf = this.#byName((stream) => (stream.kind === 'store' ? storeViewOf(stream.latest!) : undefined))
+  readonly storeOf = this.#byName(({ kind, latest }) =>
+    kind === 'store' ? { get: latest!.get.bind(latest), keys: keysFrom.bind(undefined, latest!) } : undefined,
+  )
   /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
   readonly findTime = this.#byName((stream, wallMs: number) =>
     stream.latest === undefined
@@ -118,19 +120,14 @@ export class ConsumerGroupsView extends View {
   readonly memberHeardMs = this.query(
     (state, number: number) => kafkaOf(state).consumerGroups.members.get(number)?.heardMs,
   )
-
-  get(name: string): KafkaGroupView | undefined {
-    return kafkaOf(this.state).consumerGroups.byName.get(name)
-  }
-
+  readonly get = this.query((state, name: string): KafkaGroupView | undefined =>
+    kafkaOf(state).consumerGroups.byName.get(name),
+  )
   /** All groups, in the order in which they were made. */
-  all(): IterableIterator<KafkaGroupView> {
-    return kafkaOf(this.state).consumerGroups.byName.values()
-  }
-
+  readonly all = this.query((state): Iterable<KafkaGroupView> => kafkaOf(state).consumerGroups.byName.values())
   /** Whether an open Kafka transaction has an offset of the group for this partition. */
-  isCommitting(group: string, stream: string, partition: number): boolean {
-    const id = this.state.streams.get(stream)?.id
-    return id !== undefined && kafkaOf(this.state).producers.isCommitting(group, stream, id, partition)
-  }
+  readonly isCommitting = this.query((state, group: string, stream: string, partition: number) => {
+    const id = state.streams.get(stream)?.id
+    return id !== undefined && kafkaOf(state).producers.isCommitting(group, stream, id, partition)
+  })
 }

@@ -1,15 +1,18 @@
 /** All methods that a client sends before it closes take effect. The clients here do not await replies. */
 
 import { describe, expect, it } from 'vitest'
-import { replicaViewOf } from '../../../node/adapter-context.ts'
 import { Channel } from '../../../node/adapters/amqp/channel.ts'
 import type { ChannelContext } from '../../../node/adapters/amqp/channel-context.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { UnknownArguments } from '../../../node/adapters/amqp/mapping/unknown-arguments.ts'
 import { LocalReplies } from '../../../node/adapters/amqp/methods/local-replies.ts'
+import { StreamBuffers } from '../../../node/adapters/amqp/methods/stream-buffers.ts'
+import type { AdapterHost } from '../../../node/adapters/shared/adapter.ts'
+import type { SessionView } from '../../../node/adapters/shared/session-view.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { Machine } from '../../../node/machine/index.ts'
+import { publicFactsOf } from '../../../node/session-view.ts'
 import { eventually } from '../../support/eventually.ts'
 import { bodiesOf, configureNode, fill, hasSlowClient, newName, openChannel, openRaw, sdk } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
@@ -177,7 +180,11 @@ it('a close fails if a publish without a confirm was lost', async () => {
     host: root,
   } as unknown as ChannelContext
   const channel = new Channel(host, 1, {
-    replica: replicaViewOf(new Machine()),
+    publicFacts: publicFactsOf(new Machine()),
+    // A channel that only publishes uses neither of these.
+    viewOf: () => ({}) as SessionView,
+    cluster: {} as AdapterHost['cluster'],
+    streamBuffers: new StreamBuffers(),
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),
     auditOf: () => undefined,

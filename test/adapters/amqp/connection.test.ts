@@ -5,17 +5,18 @@
 
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { replicaViewOf } from '../../../node/adapter-context.ts'
 import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { AmqpConnection } from '../../../node/adapters/amqp/connection.ts'
 import { openVirtualHost } from '../../../node/adapters/amqp/virtual-host.ts'
 import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
+import { Access } from '../../../node/auth/access.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import type { MeshNode } from '../../../node/index.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { Machine } from '../../../node/machine/index.ts'
+import { publicFactsOf } from '../../../node/session-view.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -87,7 +88,8 @@ beforeAll(async () => {
           logger: { ...silentLogger, error: (_, fields) => void logged.push(fields) },
           serverProperties: { product: 'meshmq' },
           isDiskFull: () => isFull,
-          openVirtualHost: (name, user) => openVirtualHost(replicaViewOf(new Machine()), name, user),
+          openVirtualHost: (name, user) =>
+            openVirtualHost({ publicFacts: publicFactsOf(new Machine()), access: new Access([]) }, name, user),
           bodyBytesMax: 16 * MIB,
           largeBodies,
           handshakeTimeoutMs,

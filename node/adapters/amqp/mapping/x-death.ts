@@ -30,7 +30,7 @@ export function withDeaths(
   const rows = deaths.map((death) => rowOf(host, death, former, expiration, keys))
   const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
-  const first = headers['x-first-death-reason'] === undefined ? summaryOf('first', oldest) : {}
+  const first = headers['x-first-death-reason'] === undefined ? deathHeadersOf('first', oldest) : {}
   // A dead-letter routing key replaces all of the publisher's keys.
   const died = deaths.find(({ isFirst }) => isFirst)
   const hasNewKey = died !== undefined && (died.topic ?? died.queue) !== topic
@@ -39,7 +39,7 @@ export function withDeaths(
     ...kept,
     'x-death': [...rows, ...others],
     ...first,
-    ...summaryOf('last', rows[0]!),
+    ...deathHeadersOf('last', rows[0]!),
   })
   return expiration === undefined ? edited : editProperties(edited, { expiration: undefined })
 }
@@ -78,7 +78,7 @@ function countOf({ count }: Table): bigint {
 }
 
 /** The `x-first-death-…` or `x-last-death-…` headers. */
-function summaryOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
+function deathHeadersOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
   return {
     [`x-${which}-death-exchange`]: exchange!,
     [`x-${which}-death-queue`]: queue!,

@@ -13,7 +13,8 @@ import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../../wire/model/stream.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
-import type { ReplicaView } from '../../shared/adapter.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -24,7 +25,7 @@ import { generatedName } from '../mapping/generated-name.ts'
 import { readStreamConsumer } from '../mapping/stream-arguments.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
-import { StreamBuffers } from './stream-buffers.ts'
+import type { StreamBuffers } from './stream-buffers.ts'
 import { StreamConsumer, type StreamDelivery } from './stream-consumer.ts'
 import { StreamReader, streamBehind } from './stream-reader.ts'
 import { streamRegistration } from './stream-registration.ts'
@@ -57,11 +58,16 @@ interface DeliverySettings {
   readonly ackTimeoutMs: number
 }
 
+export interface ConsumerServices extends Pick<AdapterHost, 'publicFacts' | 'viewOf' | 'cluster'> {
+  readonly streamBuffers: StreamBuffers
+}
+
 export class Consumers {
   readonly unacknowledged = new Unacknowledged<OpenDelivery>()
   readonly #context: ChannelContext
   readonly #raw: RawClient
-  readonly #replica: ReplicaView
+  readonly #services: ConsumerServices
+  readonly #view: SessionView
   readonly #number: number
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
@@ -73,8 +79,15 @@ export class Consumers {
   /** True while the consumers of the channel share a prefetch limit (`basic.qos` with `global`). */
   #isLimited = false
 
-  constructor(context: ChannelContext, raw: RawClient, replica: ReplicaView, number: number, replies: ReplyAddress) {
-    this.#replica = replica
+  constructor(
+    context: ChannelContext,
+    raw: RawClient,
+    services: ConsumerServices,
+    number: number,
+    replies: ReplyAddress,
+  ) {
+    this.#services = services
+    this.#view = services.viewOf(raw.session)
     this.#number = number
     this.#context = context
     this.#raw = raw
@@ -101,10 +114,11 @@ export class Consumers {
       throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
     const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
-    const most = this.#replica.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
+    const most =
+      this.#services.publicFacts.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
-    const settings = this.#replica.queueBrief(name) ?? (await this.#awaitQueue(source))
+    const settings = this.#view.queueInfo(name) ?? (await this.#awaitSettings(source))
     if ('retention' in settings) return await this.#consumeStream(source, settings, consumerTag, method)
     const { priority, ackTimeoutMs } = await this.#readOptions(source, settings, method)
     const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
@@ -142,12 +156,12 @@ export class Consumers {
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
     const name = this.#context.host.fullName(queue)
     const delivery = await this.#raw.receive(name).catch((error: unknown) => {
-      if (streamBehind(this.#replica, name, error)) throw notForStreams(this.#context.host, 'basic.get', queue)
+      if (streamBehind(this.#view, name, error)) throw notForStreams(this.#context.host, 'basic.get', queue)
       throw ofQueue(this.#context.host, error, queue)
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
     // The queue may have been deleted since.
-    const found = this.#replica.queueBrief(name) ?? { ready: 0 }
+    const found = this.#view.queueInfo(name) ?? { ready: 0 }
     // If the client has disconnected, the message is not acknowledged. It stays in flight until the channel closes, so
     // that the client's later methods do not get it again.
     const taken = this.#take(delivery, noAck && this.#context.isConnected, ackTimeoutOf(found))
@@ -189,10 +203,15 @@ export class Consumers {
     if (this.#prefetch === 0) throw new AmqpError(406, `consumer prefetch count is not set for stream ${what}`)
     if (noAck) throw notForStreams(host, 'automatic acknowledgement', queue)
     if (this.#isLimited) throw notForStreams(host, 'global qos', queue)
-    const reader = new StreamReader(this.#raw, stream.name, what)
-    const buffers = StreamBuffers.of(this.#replica)
-    const consumer = new StreamConsumer(this.#context, reader, buffers, given, this.#prefetch, {
-      registration: streamRegistration(this.#context.client, this.#raw, this.#replica, stream.name, consumerTag),
+    const reader = new StreamReader(this.#view, this.#raw.idPrefix, stream.name, what)
+    const consumer = new StreamConsumer(this.#context, reader, this.#services.streamBuffers, given, this.#prefetch, {
+      registration: streamRegistration(
+        this.#context.client,
+        this.#raw,
+        this.#services.publicFacts,
+        stream.name,
+        consumerTag,
+      ),
       deliver: (message, content, delivery) => {
         const fields = { consumerTag, deliveryTag: ++this.#lastTag, redelivered: false }
         this.#track(fields.deliveryTag, delivery, ackTimeoutMs)
@@ -212,6 +231,18 @@ export class Consumers {
   }
 
   /**
+   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden queue they are
+   * empty, so that the cluster rejects and audits the attempt to consume.
+   */
+  async #awaitSettings(queue: string): Promise<QueueSettings | StreamCounts> {
+    const name = this.#context.host.fullName(queue)
+    if (this.#services.publicFacts.kindOf(name) !== 'queue') return await this.#awaitQueue(queue)
+    // The user may just have got the permission through another node.
+    await this.#services.cluster.catchUp()
+    return this.#view.queueInfo(name) ?? {}
+  }
+
+  /**
    * Waits until the replica is up to date, since the queue or stream may have just been declared through another node.
    * Throws AmqpError if it does not exist. The replica then also has all earlier publishes of the connection, which a
    * stream's consumer needs to determine its start offset.
@@ -222,11 +253,11 @@ export class Consumers {
     try {
       await this.#raw.command({ type: 'countQueue', queue: name })
     } catch (error) {
-      const stream = streamBehind(this.#replica, name, error)
+      const stream = streamBehind(this.#view, name, error)
       if (stream === undefined) throw ofQueue(host, error, queue)
       return stream
     }
-    return this.#replica.queueBrief(name) ?? {}
+    return this.#view.queueInfo(name) ?? {}
   }
 
   /** Rejects with AmqpError. A missing permission takes precedence, since any other error reveals the queue. */

@@ -4,7 +4,8 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
-import type { AdapterHost, ReplicaView } from '../../shared/adapter.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
+import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, named, notFound, reserved } from '../errors.ts'
@@ -14,14 +15,14 @@ import { checkNotDefault, sourceOf } from './bindings.ts'
 export class Exchanges {
   readonly #host: Namespace
   readonly #raw: RawClient
-  readonly #replica: ReplicaView
+  readonly #publicFacts: PublicFacts
   readonly #auditOf: AdapterHost['auditOf']
 
-  constructor(host: Namespace, raw: RawClient, replica: ReplicaView, auditOf: AdapterHost['auditOf']) {
+  constructor(host: Namespace, raw: RawClient, publicFacts: PublicFacts, auditOf: AdapterHost['auditOf']) {
     this.#auditOf = auditOf
     this.#host = host
     this.#raw = raw
-    this.#replica = replica
+    this.#publicFacts = publicFacts
   }
 
   /**
@@ -29,7 +30,7 @@ export class Exchanges {
    * was just declared through another node; `checkPublishable` waits for such an exchange.
    */
   isPublishable(exchange: string): boolean {
-    const settings = this.#replica.exchangeSettings(this.#host.fullName(exchange))
+    const settings = this.#publicFacts.exchangeSettings(this.#host.fullName(exchange))
     return settings !== undefined && !settings.internal
   }
 
@@ -84,7 +85,7 @@ export class Exchanges {
 
   async #make(exchange: string, method: Methods['exchange.declare']): Promise<void> {
     const settings = readExchange(this.#host, exchange, method)
-    if (method.type.startsWith('x-') && this.#replica.version < VIRTUAL_HOSTS_VERSION) {
+    if (method.type.startsWith('x-') && this.#publicFacts.version < VIRTUAL_HOSTS_VERSION) {
       throw new AmqpError(406, `the exchange type '${method.type}' needs a cluster whose nodes all run 0.3.0 or later`)
     }
     const command = { type: 'declareExchange', exchange: this.#host.fullName(exchange), ...settings } as const

@@ -11,7 +11,7 @@ import { exchangeDestination, queueDestination } from '../../../../wire/model/de
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { STREAMS_VERSION } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import type { ReplicaView } from '../../shared/adapter.ts'
+import type { PublicFacts } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
@@ -46,7 +46,7 @@ const KNOWN_MAX = 1_000
 export class Publisher {
   readonly #context: ChannelContext
   readonly #raw: RawClient
-  readonly #replica: ReplicaView
+  readonly #publicFacts: PublicFacts
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
@@ -61,11 +61,11 @@ export class Publisher {
   constructor(
     context: ChannelContext,
     raw: RawClient,
-    replica: ReplicaView,
+    publicFacts: PublicFacts,
     replies: ReplyAddress,
     localReplies: LocalReplies,
   ) {
-    this.#replica = replica
+    this.#publicFacts = publicFacts
     this.#context = context
     this.#raw = raw
     this.#replies = replies
@@ -175,7 +175,7 @@ export class Publisher {
    * message is sent again, and later methods overtake it. That happens only if another channel has changed the route.
    */
   #needsHeaders(exchange: string): boolean {
-    return this.#known.get(exchange) ?? this.#replica.mayReachHeaders(this.#context.host.fullName(exchange))
+    return this.#known.get(exchange) ?? this.#publicFacts.mayReachHeaders(this.#context.host.fullName(exchange))
   }
 
   /** Passes a direct reply to a requester on this node. Returns false if the message must go through the log. */
@@ -232,19 +232,19 @@ export class Publisher {
    * unknown name counts too, since the replica may not have a stream that was just declared.
    */
   #mayBeStream(name: string): boolean {
-    if (this.#replica.kindOf(name) === 'queue') return false
-    return this.#replica.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
+    if (this.#publicFacts.kindOf(name) === 'queue') return false
+    return this.#publicFacts.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
   }
 
   /** Whether this is a stream of `/`. */
   #isStream(queue: string): boolean {
     const { host } = this.#context
-    return host.prefix === undefined && this.#replica.kindOf(host.fullName(queue)) === 'stream'
+    return host.prefix === undefined && this.#publicFacts.kindOf(host.fullName(queue)) === 'stream'
   }
 
   /** The headers of the message, and those of its properties that an exchange hashes. */
   #routedHeaders({ headers, content }: Publication): Table {
-    const hashed = hashedProperties.filter(({ header }) => this.#replica.hashesHeader(header))
+    const hashed = hashedProperties.filter(({ header }) => this.#publicFacts.hashesHeader(header))
     if (hashed.length === 0) return headers
     const properties = readProperties(content.properties)
     return {
@@ -268,7 +268,9 @@ export class Publisher {
   #delayOf(exchange: string, headers: Table): number | undefined {
     const delay = headers[DELAY_HEADER]
     if (delay === undefined) return undefined
-    return this.#replica.exchangeSettings(this.#context.host.fullName(exchange))?.delayed ? delayOf(delay) : undefined
+    return this.#publicFacts.exchangeSettings(this.#context.host.fullName(exchange))?.delayed
+      ? delayOf(delay)
+      : undefined
   }
 
   /** The properties that consumers get. */

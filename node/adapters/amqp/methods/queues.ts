@@ -10,8 +10,9 @@ import {
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import type { ReplicaView } from '../../shared/adapter.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
+import type { PublicFacts, SessionView } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, locked, named, notForStreams, notFound, ofQueue, reserved } from '../errors.ts'
@@ -40,14 +41,21 @@ const none: Counts = { ready: 0, consumers: 0 }
 export class Queues {
   readonly #host: Namespace
   readonly #raw: RawClient
-  readonly #replica: ReplicaView
+  readonly #publicFacts: PublicFacts
+  readonly #view: SessionView
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(host: Namespace, raw: RawClient, replica: ReplicaView, unknown: UnknownArguments) {
+  constructor(
+    host: Namespace,
+    raw: RawClient,
+    services: Pick<AdapterHost, 'publicFacts' | 'viewOf'>,
+    unknown: UnknownArguments,
+  ) {
     this.#host = host
-    this.#replica = replica
+    this.#publicFacts = services.publicFacts
+    this.#view = services.viewOf(raw.session)
     this.#raw = raw
     this.#unknown = unknown
   }
@@ -103,7 +111,8 @@ export class Queues {
     const purged = await this.#raw
       .command({ type: 'purgeQueue', queue: this.#host.fullName(queue) })
       .catch((error: unknown) => {
-        throw this.#streamOf(queue, error)
+        // The permission `manage` allows a purge, but does not show the stream in the session's view.
+        throw hasCode(error, 'NotFound') && this.#publicFacts.kindOf(this.#host.fullName(queue)) === 'stream'
           ? notForStreams(this.#host, 'queue.purge', queue)
           : ofQueue(this.#host, error, queue)
       })
@@ -162,21 +171,21 @@ export class Queues {
       await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
       const isGone =
-        this.#replica.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#replica, command.queue))
+        this.#publicFacts.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
   }
 
   /** Applies the arguments to a queue that another protocol has created. */
   async #join(name: string, wanted: QueueSettings): Promise<void> {
-    const current = this.#replica.version >= SHARING_VERSION ? this.#replica.queueBrief(name) : undefined
+    const current = this.#publicFacts.version >= SHARING_VERSION ? this.#view.queueInfo(name) : undefined
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
     await joinQueue(this.#raw, Protocol.amqp, name, chosenSettings(current, wanted))
   }
 
   async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {
     if (given === '') throw new AmqpError(406, 'cannot declare a server-named queue of type stream')
-    if (this.#replica.version < STREAMS_VERSION) {
+    if (this.#publicFacts.version < STREAMS_VERSION) {
       throw new AmqpError(406, "the queue type 'stream' needs a cluster whose nodes all run 0.3.0 or later")
     }
     const amqp = settings.amqp!
@@ -196,10 +205,10 @@ export class Queues {
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Rejects if the queue belongs to another connection.
     await this.#counts(queue)
-    const stream = this.#replica.streamBrief(this.#host.fullName(queue))
+    const stream = this.#view.streamCounts(this.#host.fullName(queue))
     if (stream !== undefined && wanted.exclusive) throw locked(this.#host, queue)
     if (stream !== undefined) return checkStream(this.#host, queue, stream, wanted)
-    const current = this.#replica.queueBrief(this.#host.fullName(queue))
+    const current = this.#view.queueInfo(this.#host.fullName(queue))
     if (current === undefined) throw notFound(this.#host, 'queue', queue)
     if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
     if (current.amqp === undefined) checkCompatible(this.#host, queue, current, wanted)
@@ -218,7 +227,7 @@ export class Queues {
     const counted = await this.#count(queue)
     // The replica's counts are preferred, because the command counts before messages are dispatched to consumers. The
     // command's counts are the fallback if the queue has been deleted since.
-    return this.#replica.queueFigures(this.#host.fullName(queue)) ?? counted
+    return this.#view.queueStats(this.#host.fullName(queue)) ?? counted
   }
 
   async #count(queue: string): Promise<Counts> {
@@ -232,7 +241,7 @@ export class Queues {
   }
 
   #streamOf(queue: string, error: unknown): StreamCounts | undefined {
-    return streamBehind(this.#replica, this.#host.fullName(queue), error)
+    return streamBehind(this.#view, this.#host.fullName(queue), error)
   }
 
   /** A binding that names neither a queue nor a key has the name of the last queue as its key. */

@@ -3,7 +3,6 @@
  * consumer that has waited longest drops its messages, and reads them again later. So idle consumers do not block
  * others.
  */
-import type { ReplicaView } from '../../shared/adapter.ts'
 
 export const STREAM_BUFFERS_BYTES_MAX = 64 * 1024 * 1024
 
@@ -11,19 +10,10 @@ export interface BufferHolder {
   dropBuffer(): void
 }
 
-const buffersOfNodes = new WeakMap<ReplicaView, StreamBuffers>()
-
 export class StreamBuffers {
   /** The size of each holder's buffer. The least recently used comes first. */
   readonly #sizes = new Map<BufferHolder, number>()
   #bytes = 0
-
-  /** Returns the one instance of the node that has this replica. */
-  static of(replica: ReplicaView): StreamBuffers {
-    const buffers = buffersOfNodes.get(replica) ?? new StreamBuffers()
-    buffersOfNodes.set(replica, buffers)
-    return buffers
-  }
 
   /** Call it whenever the holder has filled or used its buffer. */
   keep(holder: BufferHolder, bytes: number): void {

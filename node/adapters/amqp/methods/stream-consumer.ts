@@ -24,6 +24,8 @@ import type { StreamRegistration } from './stream-registration.ts'
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
 /** How often a consumer that cannot be sent messages checks that its stream still exists, milliseconds. */
 const CHECK_MS = 1_000
+/** How long `basic.consume` waits for the first messages if this node does not have them yet. */
+const OPEN_MS_MAX = 30_000
 /** The pause before a query is repeated. */
 const RETRY_MS = 250
 
@@ -90,12 +92,25 @@ export class StreamConsumer implements BufferHolder {
     consumersOf.set(client, others.add(this))
     try {
       await this.#callbacks.registration.add()
-      this.#fill(await this.#reader.open(this.#arguments.start))
+      this.#fill(await this.#open(clock.now() + OPEN_MS_MAX))
     } catch (error) {
       this.close()
       throw error
     }
     clock.defer(() => void this.#run().catch((error: unknown) => this.#failed(error)))
+  }
+
+  /** Opens the reader, and retries until `untilMs` while the node fetches the first messages from a peer. */
+  async #open(untilMs: number): Promise<StreamMessage[]> {
+    for (;;) {
+      try {
+        return await this.#reader.open(this.#arguments.start)
+      } catch (error) {
+        if (!(error instanceof MeshError) || error.code !== 'Overloaded' || this.#context.clock.now() >= untilMs)
+          throw error
+      }
+      await this.#pause(RETRY_MS)
+    }
   }
 
   /** Ends the consumer. Its deliveries can still be settled. */

@@ -1,45 +1,46 @@
-/** Reads the pages of a stream for one consumer, with the queries that the SDK's readers use too. */
-import type { RawClient } from '../../../../client/raw/index.ts'
-import { decodeDeliverFrame, type IncomingDelivery } from '../../../../wire/frames/deliver.ts'
+/** Reads the pages of a stream for one consumer. */
+import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
+import type { CursorPage } from '../../../../wire/frames/partition-page.ts'
 import {
   endsOf,
   type OffsetRange,
   OLDEST_OFFSET,
   type StreamCounts,
   type StreamInfo,
-  type StreamPage,
 } from '../../../../wire/model/stream.ts'
-import type { ReplicaView } from '../../shared/adapter.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { hasCode } from '../errors.ts'
 import type { StreamStart } from '../mapping/stream-arguments.ts'
 
-/** How long the node may hold a read while there are no messages. It is well below the timeout of a query. */
+/** How long the node may hold a read while there are no messages. */
 const WAIT_MS = 2_000
 
-/** The memory that a decoded message takes in addition to its bytes. */
+/** The memory that a message takes in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256
 
 export interface StreamMessage {
   readonly id: string
-  readonly row: IncomingDelivery
+  readonly row: OutgoingDelivery
   readonly offset: number
   /** The message's partition. Undefined if the stream has only one partition. */
   readonly partition: number | undefined
 }
 
 /**
- * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The command
- * has checked the permission, and the replica has applied it.
+ * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The replica
+ * has applied the command.
  */
-export function streamBehind(replica: ReplicaView, name: string, error: unknown): StreamCounts | undefined {
-  return hasCode(error, 'NotFound') ? replica.streamBrief(name) : undefined
+export function streamBehind(view: SessionView, name: string, error: unknown): StreamCounts | undefined {
+  return hasCode(error, 'NotFound') ? view.streamCounts(name) : undefined
 }
 
 export class StreamReader {
   /** The full name of the stream. */
   readonly name: string
-  readonly #raw: RawClient
+  readonly #view: SessionView
+  /** The start of the ids of the cluster's messages. */
+  readonly #idPrefix: string
   /** Names the stream in errors. */
   readonly #what: string
   #identity = ''
@@ -47,9 +48,10 @@ export class StreamReader {
   #offsets: readonly number[] = []
   #pageBytes = 0
 
-  constructor(raw: RawClient, name: string, what: string) {
+  constructor(view: SessionView, idPrefix: string, name: string, what: string) {
     this.name = name
-    this.#raw = raw
+    this.#view = view
+    this.#idPrefix = idPrefix
     this.#what = what
   }
 
@@ -70,7 +72,10 @@ export class StreamReader {
    * MeshError.
    */
   async open(start: StreamStart): Promise<StreamMessage[]> {
-    const info = await this.#info(typeof start === 'object' && 'timeMs' in start ? start : {})
+    const info = await this.#view.streamInfo(
+      this.name,
+      typeof start === 'object' && 'timeMs' in start ? start.timeMs : undefined,
+    )
     this.#identity = info.identity
     this.#offsets = this.#offsetsOf(start, info)
     for (;;) {
@@ -93,7 +98,7 @@ export class StreamReader {
   /** Reads nothing, but rejects as `next` does if the stream was deleted, or the user may no longer read it. */
   async check(): Promise<void> {
     const cursor = { identity: this.#identity, offsets: this.#offsets, ends: this.#offsets, waitMs: 0 }
-    await this.#raw.query('readStream', { name: this.name, cursor })
+    await this.#view.readStream(this.name, cursor)
   }
 
   #offsetsOf(start: StreamStart, { partitions, offsetsAtTime }: StreamInfo): readonly number[] {
@@ -106,38 +111,39 @@ export class StreamReader {
     throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
   }
 
-  async #info(query: { readonly timeMs?: number }): Promise<StreamInfo> {
-    return (await this.#raw.query('stream', { name: this.name, ...query })) as StreamInfo
-  }
-
-  async #page(waitMs: number): Promise<StreamPage> {
-    const cursor = { identity: this.#identity, offsets: this.#offsets, waitMs }
-    return (await this.#raw.query('readStream', { name: this.name, cursor })) as StreamPage
+  #page(waitMs: number): Promise<CursorPage> {
+    return this.#view.readStream(this.name, { identity: this.#identity, offsets: this.#offsets, waitMs })
   }
 
   /** Returns the messages of a page, and advances the offsets past the page. */
-  #take(page: StreamPage): StreamMessage[] {
-    const rows = page.messages === undefined ? [] : decodeDeliverFrame(page.messages).deliveries
+  #take(page: CursorPage): StreamMessage[] {
+    // The messages are copied, since a page may wait for long, and would keep whole log entries in memory.
+    const bytes = new Uint8Array(page.messages.reduce((sum, { message }) => sum + message.length, 0))
+    let end = 0
+    const rows = page.messages.map((row) => {
+      bytes.set(row.message, end)
+      end += row.message.length
+      return { ...row, message: bytes.subarray(end - row.message.length, end) }
+    })
     const offsets = [...page.offsets]
-    const { idPrefix } = this.#raw
     const messages: StreamMessage[] = []
     for (const [number, first, count] of page.ranges) {
       const partition = offsets.length > 1 ? number : undefined
       for (let offset = first; offset < first + count; offset++) {
         const row = rows[messages.length]!
-        messages.push({ id: `${idPrefix}${row.session}-${row.sequence}`, row, offset, partition })
+        messages.push({ id: `${this.#idPrefix}${row.session}-${row.sequence}`, row, offset, partition })
       }
       offsets[number] = first + count
     }
     this.#offsets = offsets
-    this.#pageBytes = (page.messages?.length ?? 0) + MESSAGE_OVERHEAD_BYTES * rows.length
+    this.#pageBytes = bytes.length + MESSAGE_OVERHEAD_BYTES * rows.length
     // AMQP has no form for the tombstones of a store.
     return page.isAtEnd === undefined ? messages : messages.filter(({ row }) => row.message.length > 0)
   }
 
   /** Whether the retention has caused the gap. Otherwise all nodes have lost its messages. */
   async #isRemoved([partition, offset]: OffsetRange): Promise<boolean> {
-    return offset < ((await this.#info({})).partitions[partition]?.first ?? 0)
+    return offset < ((await this.#view.streamInfo(this.name)).partitions[partition]?.first ?? 0)
   }
 
   #gapError([partition, offset, count]: OffsetRange, isRemoved: boolean): AmqpError {

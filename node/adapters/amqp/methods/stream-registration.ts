@@ -4,7 +4,7 @@
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import type { ReplicaView } from '../../shared/adapter.ts'
+import type { PublicFacts } from '../../shared/session-view.ts'
 
 /** The last reader number that each connection has used. */
 const lastNumbers = new WeakMap<object, number>()
@@ -18,7 +18,7 @@ export interface StreamRegistration {
 export function streamRegistration(
   connection: object,
   raw: RawClient,
-  replica: ReplicaView,
+  publicFacts: PublicFacts,
   stream: string,
   name: string,
 ): StreamRegistration {
@@ -27,7 +27,7 @@ export function streamRegistration(
   let isAdded = false
   return {
     async add() {
-      if (isAdded || replica.version < SHARING_VERSION) return
+      if (isAdded || publicFacts.version < SHARING_VERSION) return
       isAdded = true
       await raw.command({ type: 'addStreamReader', stream, reader, name })
     },

@@ -22,14 +22,14 @@ const GROUP_OPERATIONS = bitsOf([Operation.read, Operation.delete, Operation.des
  */
 export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
   attempt(async () => {
-    const { host, brokers, may } = context
+    const { view, brokers } = context
     await context.catchUp()
     const states = new Set(statesFilter.map((state) => state.trim().toLowerCase()))
     const coordinates = brokers.ownSubjects()
-    const groups = [...host.replica.consumerGroups()].flatMap(({ name, protocolType, state }) => {
+    const groups = view.consumerGroups().flatMap(({ name, protocolType, state }) => {
       const [groupId, groupState] = [decodeName(name), stateNames[state]]
       const isWanted = states.size === 0 || states.has(groupState.toLowerCase())
-      return isWanted && may('queues', name) && coordinates(groupId) ? { groupId, protocolType, groupState } : []
+      return isWanted && coordinates(groupId) ? { groupId, protocolType, groupState } : []
     })
     return { groups }
   }, groupErrors)
@@ -39,7 +39,7 @@ export const describeGroups: Handler<'DescribeGroups'> = async (request, context
   const describe = async (groupId: string) => {
     const name = groupNameOf(groupId) && permittedGroup(context, groupId)
     await context.catchUp()
-    const group = name === undefined ? undefined : context.host.replica.consumerGroup(name)
+    const group = name === undefined ? undefined : context.view.consumerGroup(name)
     return { ...(group === undefined ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
   }
   const described = [...new Set(request.groups)].map(async (groupId) => {
@@ -54,7 +54,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
     const group = permittedGroup(context, groupId, Code.groupIdNotFound)
     // Send a command only for a group that exists. This bounds the number of commands that one request can cause.
     await context.catchUp()
-    if (context.host.replica.consumerGroup(group) === undefined) {
+    if (context.view.consumerGroup(group) === undefined) {
       throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
     }
     await send(context, { type: 'deleteConsumerGroup', group })

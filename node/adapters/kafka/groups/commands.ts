@@ -37,7 +37,7 @@ export function groupNameOf(id: string): string | undefined {
 export function permittedGroup(context: RequestContext, id: string, invalid: Code = Code.invalidGroupId): string {
   const name = groupNameOf(id)
   if (name === undefined) throw new KafkaError(invalid, `the id of a group has 1 to ${limits.nameBytesMax} bytes`)
-  if (context.may('queues', name)) return name
+  if (context.view.allows('consumerGroup', name)) return name
   auditRejection(context, name, 'Forbidden')
   throw new KafkaError(Code.groupAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
 }

@@ -62,11 +62,12 @@ export const syncGroup: Handler<'SyncGroup'> = (request, context) =>
   }, groupErrors)
 
 export const heartbeat: Handler<'Heartbeat'> = async (request, context) => {
-  const { replica, coordinator } = context.host
+  const { coordinator } = context.host
   const errorCode = await codeOf(async () => {
     const identity = identityOf(context, request)
     // The member may just have joined through another node, so catch up before rejecting it.
-    if (memberRejection(replica.consumerGroup(identity.group), identity, request.generationId)) await context.catchUp()
+    if (memberRejection(context.view.consumerGroup(identity.group), identity, request.generationId))
+      await context.catchUp()
     const [group, member] = findMember(context, identity, request.generationId)
     coordinator.hear(member.number)
     if (group.state === 'joining') throw rebalancing()
@@ -96,7 +97,7 @@ export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = () => (
 })
 
 async function join(request: Request<'JoinGroup'>, context: RequestContext): Promise<Response<'JoinGroup'>> {
-  const { version, host } = context
+  const { version } = context
   const { sessionTimeoutMs, rebalanceTimeoutMs } = request
   const requested = identityOf(context, request)
   if (sessionTimeoutMs < SESSION_MS_MIN || sessionTimeoutMs > SESSION_MS_MAX) {
@@ -116,7 +117,7 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
     protocolType: request.protocolType,
     protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: metadata.toString('base64') })),
   }
-  const previousLeader = host.replica.consumerGroup(identity.group)?.leader ?? ''
+  const previousLeader = context.view.consumerGroup(identity.group)?.leader ?? ''
   await send(context, { ...command, isNew, isPending })
   if (isPending) return { errorCode: Code.memberIdRequired, memberId: identity.member }
   for (;;) {
@@ -196,11 +197,11 @@ async function waitAsMember<T>(
 
 /** Throws MeshError unless the replica has this member. */
 function findMember(
-  { host }: RequestContext,
+  context: RequestContext,
   identity: MemberIdentity,
   generation?: number,
 ): [KafkaGroupView, MemberView] {
-  const group = host.replica.consumerGroup(identity.group)
+  const group = context.view.consumerGroup(identity.group)
   const rejection = memberRejection(group, identity, generation)
   if (rejection !== undefined) throw new MeshError(rejection.code, rejection.message)
   return [group!, group!.members.get(identity.member)!]

@@ -81,11 +81,11 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
       const name = groupNameOf(groupId) && permittedGroup(context, groupId)
       // A replica that lags could return an old offset or none, and the client would reread or skip records.
       await context.catchUp()
-      const { replica } = context.host
+      const { view } = context
       const isUnstable = (stream: string, partition: number) =>
-        request.requireStable && name !== undefined && replica.isCommitting(name, stream, partition)
+        request.requireStable && name !== undefined && view.isCommitting(name, stream, partition) === true
       return {
-        topics: committedOf(context, name === undefined ? undefined : replica.consumerGroup(name), topics, isUnstable),
+        topics: committedOf(context, name === undefined ? undefined : view.consumerGroup(name), topics, isUnstable),
       }
     }, groupErrors)
   if (context.version >= GROUPS_FROM) {
@@ -110,7 +110,7 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       const name = permittedGroup(context, request.groupId)
       await context.catchUp()
       const found = await findAll(context, request.topics)
-      const group = context.host.replica.consumerGroup(name)
+      const group = context.view.consumerGroup(name)
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')
         throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
@@ -164,7 +164,7 @@ export function findAll<Requested extends { readonly partitionIndex: number }>(
  * answered only once, which bounds the size of the response.
  */
 function committedOf(
-  { may }: RequestContext,
+  { view }: RequestContext,
   group: KafkaGroupView | undefined,
   requested: Request<'OffsetFetch'>['topics'],
   isUnstable: (stream: string, partition: number) => boolean,
@@ -177,11 +177,11 @@ function committedOf(
   }
   for (const [stream, partitions] of (requested === null && group?.offsets) || []) {
     const topic = topicOf(stream)
-    if (topic !== undefined && may('queues', stream)) wanted.set(topic, new Set(partitions.keys()))
+    if (topic !== undefined && view.allows('streamMetadata', stream)) wanted.set(topic, new Set(partitions.keys()))
   }
   return [...wanted].map(([name, numbers]) => {
     const stream = streamNameOf(name)
-    const isForbidden = stream !== undefined && !may('queues', stream)
+    const isForbidden = stream !== undefined && !view.allows('streamMetadata', stream)
     const offsets = stream === undefined || isForbidden ? undefined : group?.offsets.get(stream)
     const errorCode: Code = isForbidden ? Code.topicAuthorizationFailed : Code.none
     const partitions = [...numbers].map((partitionIndex) => {

@@ -9,7 +9,7 @@ import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
 import { distinctPartitions } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { findStream, permittedName, topicFinder } from '../topics/names.ts'
+import { findStream, topicFinder } from '../topics/names.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record is larger. */
@@ -81,10 +81,10 @@ class Changes {
   #hasChanged = false
   #wake = () => {}
 
-  constructor({ host, signal }: RequestContext, fetches: readonly PartitionFetch[]) {
+  constructor({ view, signal }: RequestContext, fetches: readonly PartitionFetch[]) {
     this.#signal = signal
     this.#unwatch = [...new Set(fetches.flatMap(({ stream }) => stream?.name ?? []))].map((name) =>
-      host.partitions.watch(name, () => {
+      view.watchStream(name, () => {
         this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
         this.#hasChanged = true
         this.#wake()
@@ -147,7 +147,7 @@ class PartitionFetch {
     const [context, { partition }] = [this.#context, this.#wanted]
     try {
       // @platformatic/kafka 1.x sends the topic's id here, even in versions in which the field is the topic's name.
-      if (UUID.test(this.#topic) && context.host.replica.kindOf(this.#topic) === undefined) {
+      if (UUID.test(this.#topic) && context.host.publicFacts.kindOf(this.#topic) === undefined) {
         const found = await findById(this.#topic.replaceAll('-', '')).catch(() => undefined)
         this.#topic = found?.[0] ?? this.#topic
       }
@@ -208,8 +208,6 @@ class PartitionFetch {
     const isFirst = budget.used === 0
     const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
     const { partition, partitionMaxBytes } = this.#wanted
-    // The user may have lost the permission while the fetch waited.
-    permittedName(context, this.#topic)
     const offsets = offsetsOf(context, stream, partition)
     if (!this.#isInRange(offsets)) throw new KafkaError(Code.offsetOutOfRange, 'the partition has no such offset')
     this.#offsets = offsets

@@ -34,7 +34,7 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
     if (timestamp === Special.earliest || timestamp === Special.latest)
       return { offset: timestamp === Special.latest ? end : first }
     if (timestamp >= 0) return await search(context, stream, partition, timestamp, end, false)
-    const boundMs = Math.floor(await context.host.partitions.latestTimestamp(stream.name, partition))
+    const boundMs = Math.floor(await context.view.latestTimestamp(stream.name, partition))
     const found = await search(context, stream, partition, boundMs, end, false)
     // The record with the highest timestamp may have been removed. Then scan the partition for the highest remaining
     // one.
@@ -71,7 +71,7 @@ async function search(
     return wantsLatest || found.offset === undefined
   }
   const source = { stream, streamId, partition, end, bytesMax: PAGE_BYTES, withAborted: true }
-  let page = { offset: await context.host.partitions.findTimestamp(stream, partition, timestampMs), isStopped: false }
+  let page = { offset: await context.view.findTimestamp(stream, partition, timestampMs), isStopped: false }
   while (page.offset < end && !page.isStopped && !context.signal.aborted) {
     page = await visitPage(context, { ...source, offset: page.offset }, { record })
   }

@@ -48,9 +48,8 @@ interface Progress {
 }
 
 export const produce: Handler<'Produce'> = async (request, context) => {
-  const { replica } = context.host
   const isKnown = request.topicData.every(({ name, partitionData }) => {
-    const partitions = replica.streamOutline(streamNameOf(name) ?? '')?.partitions ?? 0
+    const partitions = context.view.streamMetadata(streamNameOf(name) ?? '')?.partitions ?? 0
     return partitionData.every(({ index }) => index < partitions)
   })
   const isCurrent =
@@ -112,7 +111,7 @@ async function store(
   partition: number,
   bytes: Buffer | null,
 ) {
-  const { raw, host, version } = context
+  const { raw, version } = context
   const stream = knownStream(context, topic, partition)
   if (stream === undefined && !progress.isCurrent) {
     throw new KafkaError(
@@ -140,7 +139,7 @@ async function store(
   progress.items += batch.count + batch.headers - ITEMS_PER_SLICE
   progress.bytesLeft += INFLATED_BYTES_MAX - frame.length
   const { offset, wallMs } = await raw.sendBatch(frame, acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS)
-  const logStartOffset = host.replica.partition(stream.name, partition)?.offsets.first
+  const logStartOffset = context.view.partition(stream.name, partition)?.offsets.first
   return { baseOffset: offset, logAppendTimeMs: hasAppendTime ? Math.floor(wallMs) : -1, logStartOffset }
 }
 

@@ -5,20 +5,23 @@ import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/st
 import { Code, KafkaError, type Translation } from '../errors.ts'
 import { type KafkaRecord, recordOf } from '../records/message.ts'
 import type { RequestContext } from '../request-context.ts'
+import { checkVisible } from '../topics/names.ts'
 
 export const READ_COMMITTED = 1
 
 /** The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh its metadata and retry. */
 export const readErrors: Translation = {
+  Forbidden: Code.topicAuthorizationFailed,
   NotFound: Code.unknownTopicOrPartition,
   OffsetGone: Code.offsetOutOfRange,
   otherwise: Code.notLeaderOrFollower,
 }
 
-/** Returns the partition's current offsets. Throws KafkaError if the stream was deleted in the meantime. */
-export function offsetsOf({ host }: RequestContext, { name, id }: StreamMetadata, partition: number): PartitionOffsets {
-  const view = host.replica.partition(name, partition)
-  if (view?.streamId === id) return view.offsets
+/** Returns the partition's current offsets. Throws KafkaError if the stream or the permission for it is gone by now. */
+export function offsetsOf(context: RequestContext, { name, id }: StreamMetadata, partition: number): PartitionOffsets {
+  const found = context.view.partition(name, partition)
+  if (found?.streamId === id) return found.offsets
+  checkVisible(context, name)
   throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')
 }
 
@@ -34,11 +37,11 @@ export interface RecordVisitor {
  * visitor has stopped there.
  */
 export async function visitPage(
-  { host, warn }: RequestContext,
+  { view, warn }: RequestContext,
   read: PartitionRead,
   visitor: RecordVisitor,
 ): Promise<{ readonly offset: number; readonly isStopped: boolean }> {
-  const { messages, ranges, lost } = await host.partitions.read(read)
+  const { messages, ranges, lost } = await view.readPartition(read)
   if (lost !== undefined) {
     const [partition, first, count] = lost
     warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })

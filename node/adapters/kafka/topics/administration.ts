@@ -52,8 +52,8 @@ function declarationOf(stream: string, configs: Configs) {
  * Called when a Kafka client would have auto-created the topic, but another protocol created the stream first. Adds the
  * binding that Kafka's creation would have added.
  */
-export async function joinAtFirstUse({ host, may, raw }: RequestContext, name: string): Promise<void> {
-  if (host.replica.streamOutline(name)?.lacksBinding !== true || !may('subscribe', name)) return
+export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
+  if (view.streamMetadata(name)?.lacksBinding !== true || !may('subscribe', name)) return
   // Ignore errors, because a consumer needs its metadata even without a quorum. The next request tries again.
   await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
 }
@@ -63,16 +63,16 @@ export async function joinAtFirstUse({ host, may, raw }: RequestContext, name: s
  * have.
  */
 async function joinTopic(
-  { host, raw }: RequestContext,
+  { view, raw }: RequestContext,
   name: string,
   topic: Request<'CreateTopics'>['topics'][number],
 ): Promise<void> {
-  const stream = host.replica.streamOutline(name)
+  const stream = view.streamMetadata(name)
   if (stream?.protocol === undefined || stream.protocol === Protocol.kafka) return
   const partitions = partitionsOf(topic) ?? 1
   await raw.command({ ...declarationOf(name, checkedConfigs(topic.configs)), ifAbsent: true })
   // Add partitions only to a stream that never had a message. Otherwise the order within each key would break.
-  if (partitions <= stream.partitions || host.replica.streamBrief(name)?.appended !== 0) return
+  if (partitions <= stream.partitions || view.streamCounts(name)?.appended !== 0) return
   await raw.command({ type: 'growStream', stream: name, partitions }).catch((error: unknown) => {
     if (!(error instanceof MeshError) || error.retryable) throw error
     throw new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already, and ${error.message}`)
@@ -80,12 +80,12 @@ async function joinTopic(
 }
 
 export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOnly }, context) => {
-  const { host, brokers } = context
+  const { host, view, brokers } = context
   const createTopic = topicCreator(context)
   const create = async (topic: (typeof topics)[number]) => {
     const name = permittedName(context, topic.name, Code.invalidTopic)
     await context.catchUp()
-    const kind = host.replica.kindOf(name)
+    const kind = host.publicFacts.kindOf(name)
     const join = async () => {
       if (!validateOnly) await joinTopic(context, name, topic)
       return new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
@@ -97,7 +97,7 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     await createTopic(name, { partitions, configs, validateOnly }).catch(async (error: unknown) => {
       throw error instanceof MeshError && error.code === 'Conflict' ? await join() : error
     })
-    const stream = host.replica.streamOutline(name)
+    const stream = view.streamMetadata(name)
     const described = {
       numPartitions: partitions,
       replicationFactor: brokers.replicas.length,

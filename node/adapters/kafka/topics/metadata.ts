@@ -106,12 +106,12 @@ async function streamNamed(
   topic: string,
   create: CreateTopic | undefined,
 ): Promise<StreamMetadata> {
-  const { replica } = context.host
+  const { view } = context
   const name = permittedName(context, topic, Code.invalidTopic)
   await context.catchUp().catch((error: unknown) => {
-    if (replica.streamOutline(name) === undefined) throw error
+    if (view.streamMetadata(name) === undefined) throw error
   })
-  if (create !== undefined && replica.streamOutline(name) === undefined) {
+  if (create !== undefined && view.streamMetadata(name) === undefined) {
     await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
       // Log the reason, because the response has no field for it.
@@ -120,7 +120,7 @@ async function streamNamed(
     })
   }
   if (create !== undefined) await joinAtFirstUse(context, name)
-  const stream = replica.streamOutline(name)
+  const stream = view.streamMetadata(name)
   if (stream === undefined) throw new KafkaError(Code.unknownTopicOrPartition, `there is no topic '${topic}'`)
   return stream
 }

@@ -37,14 +37,21 @@ export function permittedName(
   if (name === undefined) {
     throw new KafkaError(invalid, "the name of a topic has 1 to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-'")
   }
-  if (context.may('queues', name)) return name
+  checkVisible(context, name)
+  return name
+}
+
+/** Throws KafkaError if the session's view hides the stream of this name. */
+export function checkVisible(context: RequestContext, name: string): void {
+  if (context.view.allows('streamMetadata', name)) return
   auditRejection(context, name, 'Forbidden')
   throw new KafkaError(Code.topicAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
 }
 
 /** Returns the stream, if the replica has it with this partition and the user may use it. */
 export function knownStream(context: RequestContext, topic: string, partition = 0): StreamMetadata | undefined {
-  const stream = context.host.replica.streamOutline(permittedName(context, topic))
+  const stream = context.view.streamMetadata(streamNameOf(topic) ?? '')
+  if (stream === undefined) permittedName(context, topic)
   return stream !== undefined && partition >= 0 && partition < stream.partitions ? stream : undefined
 }
 
@@ -61,10 +68,10 @@ export async function findStream(context: RequestContext, topic: string, partiti
 }
 
 /** The topics that the user may use, sorted. */
-export function visibleTopics({ host, may }: RequestContext): (readonly [topic: string, stream: StreamMetadata])[] {
-  const topics = host.replica.streamOutlines().flatMap((stream) => {
+export function visibleTopics({ view }: RequestContext): (readonly [topic: string, stream: StreamMetadata])[] {
+  const topics = view.allStreamMetadata().flatMap((stream) => {
     const topic = topicOf(stream.name)
-    return topic !== undefined && may('queues', stream.name) ? [[topic, stream] as const] : []
+    return topic === undefined ? [] : [[topic, stream] as const]
   })
   return topics.sort(([a], [b]) => (a < b ? -1 : 1))
 }

@@ -3,8 +3,6 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription, Result } from '../../../../wire/redis/results.ts'
-import { systemClock } from '../../../base/clock.ts'
-import { runInSlices } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
 import { type Commands, type Connection, type PlannedCommand, writing } from '../command.ts'
@@ -95,13 +93,12 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   const { session } = await connection.client()
   const reads = new Reads(host, session)
   await reads.catchUp()
-  const share = Math.min(PAGE_KEYS_MAX, Math.max(count, PAGE_KEYS_MIN)) / Math.max(1, reads.view.size)
+  const share = Math.min(PAGE_KEYS_MAX, Math.max(count, PAGE_KEYS_MIN)) / Math.max(1, host.publicFacts.keyCount)
   const end = cursor + Math.ceil(HASH_END * share)
   const keys: Buffer[] = []
-  const scanning = reads.view.names((each) => isIn(hashOfName(each), cursor, end))
-  for (const name of await runInSlices(systemClock, scanning)) {
+  for (const name of await reads.view.keyNames((each) => isIn(hashOfName(each), cursor, end))) {
     const key = keyOf(name, connection.database)
-    if (key === undefined || (pattern && !matchesGlob(pattern, key)) || !host.may(session, 'queues', name)) continue
+    if (key === undefined || (pattern && !matchesGlob(pattern, key))) continue
     if (type === undefined || type === (await typeOf(reads, reads.describe(name)))) keys.push(key)
   }
   return [String(end < HASH_END ? end : 0), keys]

@@ -73,7 +73,9 @@ function pop(end: ListEnd): PlannedCommand {
 }
 
 function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, args: Args): Blocked {
-  return new Blocked({ names, timeoutMs, args, competition: POP, available: (name) => reads.view.poppable(name) })
+  // A waiter that has lost its permission is woken, so that it gets the error.
+  const available = (name: string) => reads.view.poppable(name) ?? Number.POSITIVE_INFINITY
+  return new Blocked({ names, timeoutMs, args, competition: POP, available })
 }
 
 /** Returns the remainder of the command's timeout, or undefined if the command does not block. */

@@ -172,7 +172,9 @@ function read(plan: Plan, args: Args): Answer {
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY
     const available = (name: string) => {
-      const key = plan.reads.describe(name)
+      const key = plan.reads.view.describeKey(name)
+      // A waiter that has lost its permission is woken, so that it gets the error.
+      if (key === undefined) return 1
       const { kind, version } = key.shadowed ?? key
       return Number(kind === 'stream' && version !== versions.get(name))
     }

@@ -165,9 +165,9 @@ export class Executor {
   /**
    * Returns the stream's id. Undefined if Redis cannot use the stream, or if the machine version has no registrations.
    */
-  #streamId(name: string): number | undefined {
-    const { replica } = this.#connection.services.host
-    const stream = replica.version < SHARING_VERSION ? undefined : replica.streamOutline(name)
+  #streamId(raw: RawClient, name: string): number | undefined {
+    const { publicFacts, viewOf } = this.#connection.services.host
+    const stream = publicFacts.version < SHARING_VERSION ? undefined : viewOf(raw.session).streamMetadata(name)
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 
@@ -177,7 +177,7 @@ export class Executor {
     this.#registrations?.close()
     const { name, peer } = this.#connection
     const client = name?.length ? `${name.toString().slice(0, CLIENT_NAME_MAX)} at ${peer}` : peer
-    this.#registrations = new StreamRegistrations(raw, backgroundClock, client, (stream) => this.#streamId(stream))
+    this.#registrations = new StreamRegistrations(raw, backgroundClock, client, (stream) => this.#streamId(raw, stream))
     return this.#registrations
   }
 
@@ -191,7 +191,7 @@ export class Executor {
       for (const step of steps) {
         if (attempt > 0) step.transaction = withoutIdRanges(step.transaction)
         if (reads.view.needsOf(step.transaction).length === 0) continue
-        step.transaction = await withSealedIds(redis, step.transaction, attempt, this.#output.signal)
+        step.transaction = await withSealedIds(redis, reads.view, step.transaction, attempt, this.#output.signal)
       }
       const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
@@ -252,9 +252,10 @@ export class Executor {
 
   /** Adds the cause to the error if one of the keys is a queue or stream that Redis cannot use at all. */
   #wrongTypeOf(operations: readonly Operation[]): ErrorReply {
-    const { view } = this.#connection.services.host.redis
+    const { login, services } = this.#connection
+    const view = login.raw && services.host.viewOf(login.raw.session)
     for (const name of operations.flatMap(namesOf)) {
-      const cause = view.whyUnusable(name)
+      const cause = view?.whyUnusable(name)
       if (cause !== undefined) return new ErrorReply(`${wrongType.text}: '${name}' is ${cause}, which Redis cannot use`)
     }
     return wrongType
@@ -264,7 +265,7 @@ export class Executor {
   async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
     const { signal } = this.#output
     const { host, waiters } = this.#connection.services
-    const waiter = waiters.add(first, (name) => host.may(raw.session, 'queues', name))
+    const waiter = waiters.add(first, host.viewOf(raw.session))
     const startMs = systemClock.now()
     let isOver = false
     const timeOut = () => {

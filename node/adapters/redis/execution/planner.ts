@@ -250,8 +250,6 @@ export class Planner implements Plan {
     if (changes.includes(OTHER_CHANGE)) return undefined
     const key = this.reads.describe(name)
     if (key.kind === 'other' && this.isTransaction) {
-      // Check the permission first, so that the error below reveals nothing about a name that the user may not see.
-      this.reads.one({ type: 'describe', name })
       throw refusal(`'${name}' is the name of a queue or a stream that Redis commands cannot use`)
     }
     const isReplaced = first?.type === 'delete' || (first?.type === 'put' && first.ttlMs !== 'kept')
@@ -268,7 +266,7 @@ export class Planner implements Plan {
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
     const { operations, messages } = this.#step
-    const mayFollowPush = this.connection.services.host.replica.version >= SHARING_VERSION
+    const mayFollowPush = this.connection.services.host.publicFacts.version >= SHARING_VERSION
     const gone = new Set(operations.flatMap((each) => (each.type === 'remove' ? (each.pushed ?? []) : [])))
     const changes: ListChanges = { removed: [], pushed: { left: [], right: [] } }
     let end = 0

@@ -10,7 +10,7 @@ import type {
   Result,
 } from '../../../../wire/redis/results.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
-import type { RedisServices } from '../../shared/redis.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import { ErrorReply } from '../codec/replies.ts'
 import { errorOf } from '../errors.ts'
 
@@ -41,7 +41,10 @@ export class ReplySize {
 /** The content of a key. `other` is a list or a stream. */
 export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
+const NO_KEY: KeyDescription = { kind: 'none', version: '', length: 0 }
+
 export class Reads {
+  readonly view: SessionView
   readonly #host: AdapterHost
   readonly #session: number
   #caughtUp: Promise<void> | undefined
@@ -49,10 +52,7 @@ export class Reads {
   constructor(host: AdapterHost, session: number) {
     this.#host = host
     this.#session = session
-  }
-
-  get view(): RedisServices['view'] {
-    return this.#host.redis.view
+    this.view = host.viewOf(session)
   }
 
   /** Resolves when the replica has applied every write that was confirmed before the first call of this method. */
@@ -61,9 +61,9 @@ export class Reads {
     return this.#caughtUp
   }
 
-  /** Describes the key without checking any permission. */
+  /** A key that the user may not see is described as missing. The transaction that names it is then rejected. */
   describe(name: string): KeyDescription {
-    return this.view.describe(name)
+    return this.view.describeKey(name) ?? NO_KEY
   }
 
   run(transactions: readonly RedisTransaction[]): PipelineResult {
@@ -76,7 +76,7 @@ export class Reads {
 
   /** Writes a rejected read to the audit log. A read has no log entry, so the machine cannot report it. */
   #audit({ operations }: RedisTransaction): void {
-    const subject = operations.find(({ name }) => !this.#host.may(this.#session, 'queues', name))?.name
+    const subject = operations.find(({ name }) => !this.view.allows('describeKey', name))?.name
     if (subject === undefined) return
     this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
   }

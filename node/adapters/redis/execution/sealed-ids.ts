@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { RedisServices } from '../../shared/redis.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import { errorOf } from '../errors.ts'
 
 /** The most rounds of looking up ids for one attempt. The ids of one round may show that the transaction needs more. */
@@ -15,22 +16,23 @@ const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction wo
 /** `attempt` is the number of times that the machine has rejected the transaction for missing ids. */
 export async function withSealedIds(
   redis: RedisServices,
+  view: SessionView,
   original: RedisTransaction,
   attempt: number,
   signal: AbortSignal,
 ): Promise<RedisTransaction> {
-  const first = redis.view.needsOf(original)
+  const first = view.needsOf(original)
   let transaction = original
   for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
     if (round === ROUNDS_MAX) {
       // If the original transaction now has other needs, other clients have changed the stream, and another attempt
       // may succeed.
-      if (isDeepStrictEqual(redis.view.needsOf(original), first)) throw tooManyIds
+      if (isDeepStrictEqual(view.needsOf(original), first)) throw tooManyIds
       break
     }
     if (round > 0) signal.throwIfAborted()
     transaction = await redis.withIds(transaction, needs, attempt + round)
-    needs = redis.view.needsOf(transaction)
+    needs = view.needsOf(transaction)
   }
   return transaction
 }

@@ -9,6 +9,7 @@
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
 import type { RedisServices } from '../../shared/redis.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import type { Args } from '../arguments.ts'
 
 /**
@@ -53,7 +54,7 @@ export interface Waiter {
 
 interface Waiting {
   blocked: Blocked
-  readonly mayUse: (name: string) => boolean
+  readonly view: SessionView
   /** Resolves the promise of `next`. Undefined while the waiter's command is running. */
   wake: (() => void) | undefined
 }
@@ -66,13 +67,13 @@ interface Watched {
 }
 
 export class Waiters {
-  readonly #redis: Pick<RedisServices, 'watch' | 'view'>
+  readonly #redis: Pick<RedisServices, 'watch'>
   readonly #byName = new Map<string, Watched>()
   readonly #changed = new Set<string>()
   #cancelCheck = () => {}
   #size = 0
 
-  constructor(redis: Pick<RedisServices, 'watch' | 'view'>) {
+  constructor(redis: Pick<RedisServices, 'watch'>) {
     this.#redis = redis
   }
 
@@ -80,10 +81,10 @@ export class Waiters {
     return this.#size
   }
 
-  /** Once `mayUse` fails for one of its keys, the waiter is woken, so that its command gets the error. */
-  add(first: Blocked, mayUse: (name: string) => boolean): Waiter {
+  /** Once its session may no longer use one of its keys, the waiter is woken, so that its command gets the error. */
+  add(first: Blocked, view: SessionView): Waiter {
     const { names } = first
-    const waiting: Waiting = { blocked: first, mayUse, wake: undefined }
+    const waiting: Waiting = { blocked: first, view, wake: undefined }
     if (this.#size++ === 0) this.#checkLater()
     for (const name of names) {
       const known = this.#byName.get(name) ?? {
@@ -120,8 +121,9 @@ export class Waiters {
   #checkLater(): void {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
       for (const [name, { all }] of this.#byName) {
-        const isUnusable = this.#redis.view.whyUnusable(name) !== undefined
-        for (const waiting of all) if (isUnusable || !waiting.mayUse(name)) wake(waiting)
+        for (const waiting of all) {
+          if (!waiting.view.allows('describeKey', name) || waiting.view.whyUnusable(name) !== undefined) wake(waiting)
+        }
         this.#note(name)
       }
       this.#checkLater()
@@ -150,7 +152,7 @@ export class Waiters {
   }
 
   #renewLater(name: string, watched: Watched): void {
-    const { expiresMs } = this.#redis.view.describe(name)
+    const expiresMs = popperOf(watched)?.view.describeKey(name)?.expiresMs
     if (expiresMs === watched.renewal?.expiresMs) return
     watched.renewal?.cancel()
     watched.renewal = undefined
@@ -159,11 +161,16 @@ export class Waiters {
     const cancel = backgroundClock.setTimer(delayMs, () => {
       watched.renewal = undefined
       // The timer is set again when the woken waiter blocks again or ends.
-      const waiting = [...watched.all].find(({ blocked }) => blocked.competition === POP)
+      const waiting = popperOf(watched)
       if (waiting !== undefined) wake(waiting)
     })
     watched.renewal = { expiresMs, cancel }
   }
+}
+
+function popperOf({ all }: Watched): Waiting | undefined {
+  for (const waiting of all) if (waiting.blocked.competition === POP) return waiting
+  return undefined
 }
 
 function wake(waiting: Waiting): void {

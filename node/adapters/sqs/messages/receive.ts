@@ -80,7 +80,7 @@ export const receiveMessage = operation({
  * the caller is removed or loses the permission for the queue.
  */
 async function explain(call: Call, queue: string, error: unknown): Promise<never> {
-  if (call.user !== '' && call.host.replica.user(call.user) === undefined) {
+  if (call.user !== '' && call.host.access.permissionsOf(call.user) === undefined) {
     throw new AwsError('InvalidClientTokenId', `The user ${quoted(call.user)} was removed.`, 403)
   }
   if (error instanceof MeshError && error.code === 'Cancelled') await queueNamed(call, queue)
@@ -112,11 +112,11 @@ async function receiveDeliverable(call: Call, options: SqsReceiveOptions): Promi
  * its message group has receives left: it is delivered together with that one.
  */
 function exhaustedAmong(
-  { host }: Call,
+  { view }: Call,
   { queue, batchesKeys }: SqsReceiveOptions,
   all: readonly ReceivedMessage[],
 ): Set<ReceivedMessage> {
-  const { deadLetter, maxAttempts } = host.replica.queueBrief(queue) ?? {}
+  const { deadLetter, maxAttempts } = view.queueInfo(queue) ?? {}
   const exhausted = new Set<ReceivedMessage>()
   if (typeof deadLetter !== 'string' || maxAttempts === undefined) return exhausted
   const liveGroups = new Set<string | undefined>()

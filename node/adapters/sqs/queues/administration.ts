@@ -2,14 +2,12 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { Protocol, type ProtocolDefaults, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import { systemClock } from '../../../base/clock.ts'
-import { inSlices } from '../../../base/time-slice.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
 import { checkDelayChange, firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
-import { checkNewName, checkPermission, isFifo, mayUse, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
+import { checkNewName, checkPermission, isFifo, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
 import { protocolOf, type Stored, storedValue, updateQueue } from './stored.ts'
 import { addTags, tagMap } from './tags.ts'
 
@@ -44,11 +42,11 @@ export const createQueue = operation({
   async handle(call, { QueueName, Attributes = new Map<string, string>(), tags = new Map<string, string>() }) {
     const name = required('QueueName', QueueName)
     checkPermission(call, name)
-    const exists = () => call.host.replica.kindOf(name) === 'queue'
+    const exists = () => call.host.publicFacts.kindOf(name) === 'queue'
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
     const parsed = parseAttributes(name, Attributes)
     try {
-      if (!exists() || !(await keepQueue(call.client, call.host.replica, name))) await create(call, name, parsed, tags)
+      if (!exists() || !(await keepQueue(call.client, call.view, name))) await create(call, name, parsed, tags)
     } catch (error) {
       // Another call has made the queue first.
       if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
@@ -85,8 +83,7 @@ async function create(
  * already.
  */
 async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
-  const { replica } = call.host
-  const current = replica.version >= SHARING_VERSION ? replica.queueBrief(name) : undefined
+  const current = call.host.publicFacts.version >= SHARING_VERSION ? call.view.queueInfo(name) : undefined
   if (current === undefined) return
   if (storedValue(current, 'CreatedTimestamp') !== undefined) {
     // SQS created the queue, but another protocol has removed its default retention. Apply the retention if this call
@@ -140,12 +137,11 @@ export const deleteQueue = operation({
   input: { QueueUrl: text },
   async handle(call, { QueueUrl }) {
     const { name } = await queueAt(call, QueueUrl)
-    const { replica } = call.host
+    const { view } = call
     // SQS allows deleting a dead-letter queue that other queues name. So the command also removes the redrive policies
     // of those queues, if SQS created them and the caller may use them.
-    const sources = (replica.keepsDeadLetters(name) ? replica.deadLetterSources(name) : []).filter(
-      (source) => mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp'),
-    )
+    const all = view.keepsDeadLetters(name) ? await view.deadLetterSources(name) : []
+    const sources = all.filter((source) => storedValue(view.queueInfo(source) ?? {}, 'CreatedTimestamp'))
     await call.client.command({ type: 'deleteQueue', queue: name, sources })
   },
 })
@@ -163,16 +159,9 @@ export const purgeQueue = operation({
 const paging = { MaxResults: integer, NextToken: text }
 const urlList = list(text, 'QueueUrl')
 
-/**
- * Returns one page of the URLs of the queues that the caller may use. It has a `NextToken` only if the caller has set
- * `MaxResults`.
- */
-async function urlPage(call: Call, all: Iterable<string>, token: string | undefined, most: number | undefined) {
-  const visible: string[] = []
-  await inSlices(systemClock, all, (name) => {
-    if (mayUse(call, name)) visible.push(name)
-  })
-  const { names, next } = pageOf(visible, token, inRange('MaxResults', most, 1, PAGE_MAX) ?? PAGE_MAX)
+/** Returns one page of the URLs of the queues. It has a `NextToken` only if the caller has set `MaxResults`. */
+function urlPage(call: Call, all: string[], token: string | undefined, most: number | undefined) {
+  const { names, next } = pageOf(all, token, inRange('MaxResults', most, 1, PAGE_MAX) ?? PAGE_MAX)
   return { urls: names.map((name) => queueUrl(call, name)), NextToken: most === undefined ? undefined : next }
 }
 
@@ -180,13 +169,8 @@ export const listQueues = operation({
   input: { QueueNamePrefix: text, ...paging },
   output: { QueueUrls: urlList, NextToken: text },
   async handle(call, { QueueNamePrefix = '', MaxResults, NextToken: token }) {
-    const { replica } = call.host
-    // A set, since the scan returns a queue twice if it is deleted and created again meanwhile.
-    const names = new Set<string>()
-    await inSlices(systemClock, replica.queueSummaries(), ({ name }) => {
-      if (name.startsWith(QueueNamePrefix) && name !== UNLISTED && replica.ownerOf(name) === undefined) names.add(name)
-    })
-    const { urls, NextToken } = await urlPage(call, names, token, MaxResults)
+    const names = (await call.view.sharedQueueNames(QueueNamePrefix)).filter((name) => name !== UNLISTED)
+    const { urls, NextToken } = urlPage(call, names, token, MaxResults)
     return { QueueUrls: urls.length > 0 ? urls : undefined, NextToken }
   },
 })
@@ -196,7 +180,7 @@ export const listDeadLetterSourceQueues = operation({
   output: { queueUrls: urlList, NextToken: text },
   async handle(call, { QueueUrl, MaxResults, NextToken: token }) {
     const { name } = await queueAt(call, QueueUrl)
-    const { urls, NextToken } = await urlPage(call, call.host.replica.deadLetterSources(name), token, MaxResults)
+    const { urls, NextToken } = urlPage(call, await call.view.deadLetterSources(name), token, MaxResults)
     return { queueUrls: urls, NextToken }
   },
 })

@@ -60,7 +60,7 @@ export const json: Attribute = {
 }
 
 function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
-  return { read: (queue, { host }) => host.replica.queueFigures(queue.name)?.[name] ?? 0 }
+  return { read: (queue, { view }) => view.queueStats(queue.name)?.[name] ?? 0 }
 }
 
 const attributes: Readonly<Record<string, Attribute>> = {
@@ -153,10 +153,10 @@ export function parseAttributes(queue: string, given: ReadonlyMap<string, string
  * Refuses to lower the delay of a FIFO queue that has delayed messages. They keep their delay, so the next message of
  * their message group would overtake them.
  */
-export function checkDelayChange({ host }: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): void {
+export function checkDelayChange({ view }: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): void {
   const delay = parsed.get('DelaySeconds')
   const isShorter = delay !== undefined && Number(delay) < Number(attributeOf(queue, 'DelaySeconds'))
-  if (!isShorter || !isFifo(queue.name) || !host.replica.queueFigures(queue.name)?.delayed) return
+  if (!isShorter || !isFifo(queue.name) || !view.queueStats(queue.name)?.delayed) return
   const rule = 'DelaySeconds of a FIFO queue cannot be lowered while it has delayed messages'
   throw new AwsError('InvalidAttributeValue', `${rule}, since later ones would overtake them.`)
 }
@@ -191,7 +191,7 @@ export function firstDifference(
   parsed: ReadonlyMap<string, string>,
 ): string | undefined {
   const present = readAttributes(call, queue, [...parsed.keys()])
-  const { overridden = [] } = call.host.replica.queueFigures(queue.name) ?? {}
+  const { overridden = [] } = call.view.queueStats(queue.name) ?? {}
   return [...parsed].find(([name, value]) => {
     const settings = Object.keys(attributes[name]!.write?.(value, queue.name, call, new Map()) ?? {})
     if (settings.some((setting) => overridden.includes(setting))) return false

@@ -28,14 +28,14 @@ interface Task {
 function queueOf(call: Call, parameter: string, arn: string | undefined) {
   const name = nameInArn(required(parameter, arn))
   if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a queue.`)
-  return figuresOf(call, name)
+  return statsOf(call, name)
 }
 
-function figuresOf(call: Call, name: string) {
+function statsOf(call: Call, name: string) {
   checkPermission(call, name)
-  const figures = call.host.replica.queueFigures(name)
-  if (figures === undefined) throw notFound(`The queue ${quoted(name)} does not exist.`)
-  return figures
+  const stats = call.view.queueStats(name)
+  if (stats === undefined) throw notFound(`The queue ${quoted(name)} does not exist.`)
+  return stats
 }
 
 function notFound(message: string): AwsError {
@@ -60,7 +60,7 @@ async function deadLettersIn({ client }: Call, queue: string): Promise<DeadLette
 }
 
 function missingSource({ host }: Call, counts: DeadLetterCounts): string | undefined {
-  const gone = counts.find(({ queue }) => host.replica.kindOf(queue) !== 'queue')
+  const gone = counts.find(({ queue }) => host.publicFacts.kindOf(queue) !== 'queue')
   return gone && `The source queue ${quoted(gone.queue)} no longer exists.`
 }
 
@@ -81,7 +81,7 @@ async function failureOfRedrive(call: Call, queue: string, ready: number): Promi
   const gone = missingSource(call, counts)
   if (gone !== undefined) return gone
   // Messages may have come or gone during the query.
-  const all = Math.min(ready, host.replica.queueBrief(queue)?.ready ?? 0)
+  const all = Math.min(ready, call.view.queueInfo(queue)?.ready ?? 0)
   const dead = counts.reduce((sum, { messages }) => sum + messages, 0)
   return all > dead ? 'Some messages have no source queue, since they are no dead letters.' : undefined
 }
@@ -93,11 +93,11 @@ export const startMoveTask = operation({
     const { queue, ready: total } = queueOf(call, 'SourceArn', SourceArn)
     const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
-    if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
+    if (!call.view.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
     if (to !== undefined && isFifo(to) !== isFifo(queue))
       throw invalidParameter('Both queues must be FIFO queues, or neither.')
     const failure = to === undefined ? await failureOfRedrive(call, queue, total) : undefined
-    const { redrives = [] } = figuresOf(call, queue)
+    const { redrives = [] } = statsOf(call, queue)
     if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
     const shared = { queue, mayStop: true, inOrder: isFifo(queue), ...(perSecond !== undefined && { perSecond }) }
     const result = await call.client.command(
@@ -117,7 +117,7 @@ export const cancelMoveTask = operation({
   output: { ApproximateNumberOfMessagesMoved: integer },
   async handle(call, { TaskHandle }) {
     const { queue, redrive } = taskOf(required('TaskHandle', TaskHandle))
-    const find = () => figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive)
+    const find = () => statsOf(call, queue).redrives?.find((each) => each.redrive === redrive)
     if (find()?.isDone !== false) throw notFound('No running task has this handle.')
     await updateTasks(call, queue, (tasks) =>
       tasks.map((task) => (task.redrive === redrive ? { ...task, isCancelled: true } : task)),
@@ -150,14 +150,14 @@ export const listMoveTasks = operation({
   input: { SourceArn: text, MaxResults: integer },
   output: { Results: list(taskShape, 'ListMessageMoveTasksResultEntry') },
   async handle(call, { SourceArn, MaxResults = 1 }) {
-    const figures = queueOf(call, 'SourceArn', SourceArn)
-    const tasks: Task[] = JSON.parse(storedValue(figures, STORED_AS) ?? '[]')
-    const latest = (figures.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
+    const stats = queueOf(call, 'SourceArn', SourceArn)
+    const tasks: Task[] = JSON.parse(storedValue(stats, STORED_AS) ?? '[]')
+    const latest = (stats.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
     const listed = latest.map((each) => ({ ...tasks.find((task) => task.redrive === each.redrive), ...each }))
     const isShort = ({ isDone, to, moved, total = 0 }: (typeof listed)[number]) =>
       isDone && to === undefined && moved < total
     // A source may have been deleted while a task ran.
-    const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, figures.queue)) : undefined
+    const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, stats.queue)) : undefined
     const Results = listed.map((task) => {
       const {
         redrive,
@@ -175,9 +175,9 @@ export const listMoveTasks = operation({
       const FailureReason = stoppedBy ? failureOfStop(stoppedBy) : skipped
       const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
-        TaskHandle: isDone ? undefined : taskHandleOf(call, figures.queue, redrive),
+        TaskHandle: isDone ? undefined : taskHandleOf(call, stats.queue, redrive),
         Status: isDone ? ended : isCancelled ? 'CANCELLING' : 'RUNNING',
-        SourceArn: queueArn(call, figures.queue),
+        SourceArn: queueArn(call, stats.queue),
         DestinationArn: to && queueArn(call, to),
         MaxNumberOfMessagesPerSecond: perSecond,
         ApproximateNumberOfMessagesMoved: moved,

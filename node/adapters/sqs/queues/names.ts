@@ -63,8 +63,8 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
  * Whether the caller has the permission for the queue. A name that is too long for a queue is refused without matching
  * it against the caller's patterns.
  */
-export function mayUse({ host, client }: Call, name: string): boolean {
-  return name.length <= limits.nameBytesMax && host.may(client.session, 'queues', name)
+export function mayUse({ view }: Call, name: string): boolean {
+  return name.length <= limits.nameBytesMax && view.allows('queueInfo', name)
 }
 
 /**
@@ -84,12 +84,11 @@ export function checkPermission(call: Call, name: string): void {
  * replica to catch up and looks again.
  */
 export async function queueNamed(call: Call, name: string): Promise<NamedQueue> {
-  const { replica, cluster } = call.host
-  const known = mayUse(call, name) ? replica.queueBrief(name) : undefined
+  const known = call.view.queueInfo(name)
   if (known !== undefined) return { name, settings: known }
-  await cluster.catchUp()
+  await call.host.cluster.catchUp()
   checkPermission(call, name)
-  const settings = replica.queueBrief(name)
+  const settings = call.view.queueInfo(name)
   if (settings === undefined) throw noSuchQueue(name)
   return { name, settings }
 }

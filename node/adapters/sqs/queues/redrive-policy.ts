@@ -45,7 +45,7 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   stored.delete(OWN_RECEIVE_COUNT)
   const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
   if (Object.keys(fields).length === 0) {
-    const settings = call.host.replica.queueBrief(queue)
+    const settings = call.view.queueInfo(queue)
     if (settings === undefined || storedValue(settings, 'CreatedTimestamp') !== undefined) return NO_REDRIVE
     // A queue that another client has declared keeps its settings, unless they amount to a policy.
     return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : NO_REDRIVE
@@ -58,7 +58,7 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   const deadLetter = typeof arn === 'string' ? nameInArn(arn) : undefined
   if (deadLetter === undefined) throw invalidPolicy('deadLetterTargetArn must be the ARN of a queue')
   checkPermission(call, deadLetter)
-  const target = call.host.replica.queueBrief(deadLetter)
+  const target = call.view.queueInfo(deadLetter)
   if (target === undefined) throw invalidPolicy(`the dead-letter queue ${quoted(deadLetter)} does not exist`)
   if (deadLetter === queue) {
     stored.set(OWN_RECEIVE_COUNT, `${maxAttempts}`)

@@ -113,7 +113,7 @@ export const listTopics = operation({
   input: { NextToken: text },
   output: { Topics: list(structure({ TopicArn: text })), NextToken: text },
   handle(call, { NextToken }) {
-    const { names, next } = pageOf(topicNames(call, TO_SEE), NextToken, PAGE_SIZE)
+    const { names, next } = pageOf(topicNames(call), NextToken, PAGE_SIZE)
     return { Topics: names.map((name) => ({ TopicArn: topicArn(call, name) })), NextToken: next }
   },
 })

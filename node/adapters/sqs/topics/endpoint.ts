@@ -7,13 +7,14 @@ import { checkPermission, isFifo } from '../queues/names.ts'
 
 /** Whether a subscription can exist without its queue. It cannot until a rolling upgrade is complete. */
 export function suspendsSubscriptions({ host }: Call): boolean {
-  return host.replica.version >= SUSPENDED_BINDINGS_VERSION
+  return host.publicFacts.version >= SUSPENDED_BINDINGS_VERSION
 }
 
 export function checkEndpoint(call: Call, topic: string, queue: string): void {
   checkPermission(call, queue)
   checkQueueName(queue)
-  if (call.host.replica.kindOf(queue) === 'stream') throw invalidParameter(`${quoted(queue)} is a stream, not a queue.`)
+  if (call.host.publicFacts.kindOf(queue) === 'stream')
+    throw invalidParameter(`${quoted(queue)} is a stream, not a queue.`)
   if (isFifo(queue) && !isFifo(topic))
     throw invalidParameter('A FIFO queue can subscribe only to a FIFO topic, not to a standard SNS topic.')
 }

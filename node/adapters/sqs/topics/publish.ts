@@ -144,8 +144,8 @@ function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notificati
     if (binding === undefined || binding.to.isAbsent) continue
     if (filter !== undefined && !filter(candidate, budget)) continue
     const { name } = binding.to
-    const settings = call.host.replica.queueBrief(name) ?? {}
-    const delayMs = 1000 * Number(attributeOf({ name, settings }, 'DelaySeconds'))
+    const protocol = call.view.targetProtocol(binding)
+    const delayMs = 1000 * Number(attributeOf({ name, settings: protocol ? { protocol } : {} }, 'DelaySeconds'))
     // One routing key is reserved for the name of the topic.
     if (binding === own) add(binding.key, isRaw, delayMs, limits.routingKeysMax - 1)
     else add(binding.key, isRaw, delayMs, REDRIVES_PER_MESSAGE, [name, queue])
@@ -164,7 +164,7 @@ function messagesOf(
   // The first routing key is the topic's name, since other clients see that key as the topic of a message. It is left
   // out if a binding has this key, which would otherwise get every copy.
   const first = subscribersOf(call, exchange).otherKeys.has(exchange) ? [] : [exchange]
-  const headers = call.host.replica.mayReachHeaders(exchange) ? headersOf(notification) : undefined
+  const headers = call.host.publicFacts.mayReachHeaders(exchange) ? headersOf(notification) : undefined
   const shared = { key: notification.group, ...deduplicationOf(topic, notification) }
   const origin = { baseUrl: call.baseUrl, topicArn: topicArn(call, exchange) }
   let storedBytes = 0
@@ -177,7 +177,7 @@ function messagesOf(
     const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
     // Nodes of release 0.3.0 ignore `isShared`. So it is not set until all nodes are upgraded, or the `MessageId` would
     // depend on the node that receives the message.
-    const isShared = keys.length > 1 && call.host.replica.version >= SHARING_VERSION
+    const isShared = keys.length > 1 && call.host.publicFacts.version >= SHARING_VERSION
     const bytes = isRaw
       ? encodeRaw(call, notification, isShared)
       : encodeEnvelope(call, notification, envelope, context, isShared)

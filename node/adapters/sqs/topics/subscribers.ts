@@ -4,7 +4,7 @@
  * its redrive policy, so that publishers need no permission for that queue.
  */
 import { fieldsText } from '../../../../wire/message/header-text.ts'
-import type { ReplicaBinding } from '../../shared/adapter.ts'
+import type { ReplicaBinding } from '../../shared/session-view.ts'
 import { AwsError } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { nameInArn } from '../queues/names.ts'
@@ -48,7 +48,7 @@ const roles = new WeakMap<ReplicaBinding, Role>()
  * Returns the subscribers of a topic. The result is cached until the bindings change, and each binding is parsed once.
  */
 export function subscribersOf(call: Call, topic: string): Subscribers {
-  const bindings = call.host.replica.bindingsFrom(topic) ?? []
+  const bindings = call.view.bindingsFrom(topic) ?? []
   const known = subscribersByList.get(bindings)
   if (known !== undefined) return known
   const subscriptions = new Map<string, Subscription>()

@@ -13,7 +13,7 @@ import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
 import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
-import { findTopic, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
+import { findTopic, hasPermission, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
 
 /** These limits bound the work for a publish. Concurrent calls may each add one more than a limit allows. */
 const SUBSCRIPTIONS_MAX = 10_000
@@ -68,7 +68,7 @@ function queueOf(protocol: string, endpoint: string): string {
  */
 async function bind(call: Call, topic: string, queue: string, stored: Stored, previous: Subscription | undefined) {
   checkEndpoint(call, topic, queue)
-  if (!suspendsSubscriptions(call) && call.host.replica.kindOf(queue) === undefined) {
+  if (!suspendsSubscriptions(call) && call.host.publicFacts.kindOf(queue) === undefined) {
     throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
   }
   const most = limits.bindingArgumentCharsMax
@@ -166,7 +166,10 @@ const page = {
 export const listSubscriptions = operation({
   input: { NextToken: text },
   output: page,
-  handle: (call, { NextToken }) => pageAmong(call, topicNames(call, TO_MANAGE), NextToken),
+  handle(call, { NextToken }) {
+    const topics = topicNames(call).filter((name) => hasPermission(call, name, TO_MANAGE))
+    return pageAmong(call, topics, NextToken)
+  },
 })
 
 export const listSubscriptionsByTopic = operation({

@@ -24,8 +24,8 @@ export const TO_PUBLISH: Permissions = ['publish']
 /** Publishers find the ARN of a topic by creating it, or by listing the topics. */
 export const TO_SEE: Permissions = ['queues', 'publish']
 
-export function topicArn({ region, host }: Call, exchange: string): string {
-  const fullName = host.replica.exchangeProtocol(exchange)?.values[FULL_NAME]
+export function topicArn({ region, view }: Call, exchange: string): string {
+  const fullName = view.exchangeProtocol(exchange)?.values[FULL_NAME]
   // Any client may have written the stored value.
   const name = typeof fullName === 'string' && exchangeNameOf(fullName) === exchange ? fullName : exchange
   return `arn:aws:sns:${region}:${ACCOUNT}:${name}`
@@ -38,7 +38,7 @@ export function topicNameIn(parameter: string, arn = ''): string {
   return exchangeNameOf(name)
 }
 
-function hasPermission({ host, client }: Call, name: string, permissions: Permissions): boolean {
+export function hasPermission({ host, client }: Call, name: string, permissions: Permissions): boolean {
   return permissions.some((permission) => host.may(client.session, permission, name))
 }
 
@@ -62,14 +62,14 @@ export function topicNamed(call: Call, name: string, permissions: Permissions, m
   return topic
 }
 
-export function topicNames(call: Call, permissions: Permissions): string[] {
-  const all = Array.from(call.host.replica.declaredExchanges(), ({ name }) => name)
-  return all.filter((name) => topicOf(call, name) !== undefined && hasPermission(call, name, permissions))
+/** The topics that the caller may see. */
+export function topicNames(call: Call): string[] {
+  return call.view.exchangeNames().filter((name) => topicOf(call, name) !== undefined)
 }
 
-function topicOf({ host: { replica } }: Call, name: string): Topic | undefined {
-  const protocol = replica.exchangeProtocol(name)
-  const isTopic = protocol?.name === PROTOCOL && replica.exchangeSettings(name)!.kind === 'direct'
+function topicOf({ host, view }: Call, name: string): Topic | undefined {
+  const protocol = view.exchangeProtocol(name)
+  const isTopic = protocol?.name === PROTOCOL && host.publicFacts.exchangeSettings(name)!.kind === 'direct'
   return isTopic ? { name, protocol } : undefined
 }
 

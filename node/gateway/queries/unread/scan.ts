@@ -12,8 +12,8 @@ import { nextTurn, runInSlices, TimeSlice } from '../../../base/time-slice.ts'
 import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../../machine/index.ts'
 import { MessageReader } from '../../../replica/body-reader.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from '../message-source.ts'
+import { PAGE_BYTES_MAX } from '../partition-reader.ts'
 import { PEEK_BYTES_MAX } from '../peek.ts'
-import { PAGE_BYTES_MAX } from '../stream-bodies.ts'
 
 /** The position of a scan: the next offset to read, and the partition's end when the scan reached it (0 until then). */
 type Progress = readonly [partition: number, offset: number, end: number]

@@ -2,7 +2,7 @@
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import type { CompactedMessage, CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
+import type { CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
 import type { StreamRun } from '../../stream/tail.ts'
 import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
 
@@ -87,21 +87,11 @@ export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): 
   return partitions.map(({ latest, next }) => latest!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }
 
-/** The queries that a key-value store supports. */
-export interface StoreView {
-  get(key: string): CompactedMessage | undefined
-  keys(prefix: string, from: number): StoreKeys
-}
-
-export function storeViewOf(latest: CompactedMessages): StoreView {
-  return { get: (key) => latest.get(key), keys: (prefix, from) => keysFrom(latest, prefix, from) }
-}
-
 /**
  * Lists keys in the order of their last writes. So a key that is written during a listing appears again, and no key is
  * skipped.
  */
-function keysFrom({ rows }: CompactedMessages, prefix: string, from: number): StoreKeys {
+export function keysFrom({ rows }: CompactedMessages, prefix: string, from: number): StoreKeys {
   const keys: string[] = []
   let scanned = 0
   for (const row of rows.from(from)) {

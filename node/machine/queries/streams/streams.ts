@@ -2,7 +2,6 @@
 import {
   type OffsetRange,
   OLDEST_OFFSET,
-  type PartitionOffsets,
   type PartitionStats,
   type RetentionLimits,
   type StreamCursor,
@@ -53,15 +52,6 @@ export function metadataOf(stream: Stream): StreamMetadata {
 export function limitsOf({ ageMs, bytes, count }: Retention): RetentionLimits {
   const isLimit = Number.isFinite
   return { ...(isLimit(ageMs) && { ageMs }), ...(isLimit(bytes) && { bytes }), ...(isLimit(count) && { count }) }
-}
-
-/**
- * Returns a partition's offsets for adapters. In a compacted partition, not every offset from `first` on has a message.
- */
-export function offsetsOf({ maxBytes }: Stream, partition: Partition): PartitionOffsets {
-  const { latest, stable, next } = partition
-  const endsWithDeletion = maxBytes > 0 || (latest !== undefined && latest.completeFrom >= stable)
-  return { first: (latest ?? partition).first, stable, next, endsWithDeletion }
 }
 
 export function streamInfoOf(stream: Stream): StreamInfo {

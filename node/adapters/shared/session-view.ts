@@ -1,0 +1,113 @@
+/**
+ * Reads from the node's replica, by full names. The replica has applied every command whose result the adapter has, but
+ * may lag behind other nodes.
+ */
+import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
+import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
+import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
+import type {
+  PartitionOffsets,
+  StreamCounts,
+  StreamCursor,
+  StreamInfo,
+  StreamMetadata,
+} from '../../../wire/model/stream.ts'
+import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { KeyDescription, Need } from '../../../wire/redis/results.ts'
+
+export interface ReplicaBinding {
+  readonly from: { readonly name: string }
+  readonly key: string
+  readonly arguments: string
+  /** A queue, a stream or an exchange. With `isAbsent` the binding is suspended, and routes nothing. */
+  readonly to: { readonly name: string; readonly isAbsent?: boolean }
+}
+
+/** Facts that need no permission: the versions and sizes of the cluster, and what is needed to encode a publish. */
+export interface PublicFacts {
+  /** The machine version in force. */
+  readonly version: number
+  /** The prefixes of the virtual hosts. */
+  readonly prefixes: ReadonlySet<string>
+  /** An upper bound of the number of Redis's keys. */
+  readonly keyCount: number
+  /** Whether a queue or a stream has this name. */
+  kindOf(name: string): 'queue' | 'stream' | undefined
+  exchangeSettings(name: string): ExchangeSettings | undefined
+  /** Whether a message to this exchange may reach an exchange that routes by headers. */
+  mayReachHeaders(name: string): boolean
+  /** Whether any exchange hashes the header of this name. */
+  hashesHeader(name: string): boolean
+}
+
+export type ViewMember = Exclude<keyof SessionView, 'allows'>
+
+/**
+ * What one session may read. For a name without the permission, a lookup returns undefined, a list leaves the name out,
+ * and a read of a stream rejects with MeshError Forbidden. A session that is no longer attached to this node has no
+ * permission, and its reads reject with SessionLost.
+ */
+export interface SessionView {
+  /** Whether the session may use the member for this name. An adapter asks in order to choose its protocol's error. */
+  allows(member: ViewMember, name: string): boolean
+
+  queueInfo(name: string): (QueueSettings & { readonly ready: number }) | undefined
+  /** Takes longer than `queueInfo`, since it counts the consumers. */
+  queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
+  /** The queues that are not exclusive, and whose names begin with the prefix. */
+  sharedQueueNames(prefix: string): Promise<string[]>
+  /** Whether the queue receives the dead letters of other queues, and the names of the queues that send them here. */
+  keepsDeadLetters(queue: string): boolean | undefined
+  deadLetterSources(queue: string): Promise<string[]>
+
+  /** The exchanges that are not built in. */
+  exchangeNames(): string[]
+  exchangeProtocol(name: string): ProtocolSettings | undefined
+  /**
+   * The exchange's bindings, oldest first. The array and its items keep their identity until they change, so they can
+   * be used as cache keys.
+   */
+  bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
+  /** The setting `protocol` of the queue that the binding leads to. The permission is that for the binding's exchange. */
+  targetProtocol(binding: ReplicaBinding): ProtocolSettings | undefined
+
+  streamMetadata(name: string): StreamMetadata | undefined
+  allStreamMetadata(): StreamMetadata[]
+  streamCounts(name: string): StreamCounts | undefined
+  partition(
+    stream: string,
+    number: number,
+  ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
+  /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
+  watchStream(stream: string, onChange: () => void): () => void
+
+  // These five also reject with NotFound, OffsetGone, or Overloaded while the node fetches the messages from a peer.
+  /** With `wallMs`, the result includes each partition's first offset at or after that time. */
+  streamInfo(stream: string, wallMs?: number): Promise<StreamInfo>
+  /** Reads from all partitions, and waits up to the cursor's `waitMs` for messages. */
+  readStream(stream: string, cursor: StreamCursor): Promise<CursorPage>
+  readPartition(read: PartitionRead): Promise<PartitionPage>
+  /** Returns an upper bound of the timestamps of the partition's messages. */
+  latestTimestamp(stream: string, partition: number): Promise<number>
+  /** Returns an offset from which to search for a timestamp: all messages before it have earlier timestamps. */
+  findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number>
+
+  consumerGroup(name: string): KafkaGroupView | undefined
+  consumerGroups(): KafkaGroupView[]
+  /** Whether an open Kafka transaction is about to commit an offset of the group for this partition. */
+  isCommitting(group: string, stream: string, partition: number): boolean | undefined
+
+  describeKey(name: string): KeyDescription | undefined
+  /** The names of Redis's keys that pass the test. */
+  keyNames(test: (name: string) => boolean): Promise<string[]>
+  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
+  whyUnusable(name: string): string | undefined
+  /** How many elements could be popped from the list now. */
+  poppable(name: string): number | undefined
+  /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
+  unread(name: string, group: string): number | undefined
+  /** The ids of sealed entries that the transaction would be missing if it were applied now. */
+  needsOf(transaction: RedisTransaction): Need[]
+}

@@ -1,0 +1,283 @@
+/**
+ * The one reader of the messages of streams, for the SDK and all adapters. It loads messages from the log or from
+ * segment files, leaves out deleted and aborted ones, and tells apart messages that were trimmed during a read, that
+ * this node is still fetching, and that are lost. It checks no permission and encodes nothing.
+ */
+import type { Clock, Entry } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
+import { rowBytes } from '../../../wire/frames/split.ts'
+import { noSuchStreamText, type OffsetRange } from '../../../wire/model/stream.ts'
+import type { LogRange } from '../../../wire/redis/results.ts'
+import { runInSlices } from '../../base/time-slice.ts'
+import {
+  isInSpans,
+  type Machine,
+  type PartitionView,
+  type PlannedRun,
+  type ReadPlan,
+  type SealedRange,
+  type StreamSegment,
+  spanAround,
+} from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
+import type { StoredRun } from '../../streams/record.ts'
+import type { SegmentReader } from '../../streams/segment-reader.ts'
+
+/** The limits of one answer. A larger message gets an answer of its own. */
+export const PAGE_BYTES_MAX = 512 * 1024
+export const PAGE_MESSAGES_MAX = 4_096
+
+/** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
+const ENTRY_WAIT_MS = 2_000
+/** A message is copied out of its log entry if the entry is more than this many times larger than the message's run. */
+const SPARSE_FACTOR = 32
+/** The most runs of the log that one step of `readPinned` reads. */
+const RUNS_PER_READ = 1_024
+const NO_BYTES = new Uint8Array(0)
+
+export interface PartitionReaderOptions {
+  readonly replica: { readonly machine: Pick<Machine, 'streams'>; readonly isAlone: boolean }
+  readonly bodies: BodyReader
+  readonly segments: () => SegmentReader
+  readonly clock: Clock
+}
+
+/** Where the next messages of a reader are: in a segment, or in runs of the log. */
+type Plan = Pick<ReadPlan, 'runs' | 'sealed'>
+
+interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges'> {
+  /** The first record that was read from a segment. */
+  readonly record?: StoredRun | undefined
+  /** Set if the read stopped at messages that this node does not have. */
+  readonly missing?: OffsetRange
+  /** Whether no other member has the missing messages either. */
+  readonly isLost?: boolean
+}
+
+export class PartitionReader {
+  readonly #options: PartitionReaderOptions
+  /** The entries that are being read or fetched, so that repeated queries share one wait. */
+  readonly #entries = new Map<number, Promise<Entry | undefined>>()
+  /**
+   * For each stream, the callbacks of its waiting readers. With `isOver`, a reader must stop waiting unconditionally.
+   */
+  readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
+
+  constructor(options: PartitionReaderOptions) {
+    this.#options = options
+  }
+
+  /** Reads the next messages of one partition. Rejects like `readPlanned`, and with NotFound or OffsetGone. */
+  read({ stream, streamId, partition, offset, end, bytesMax, withAborted }: PartitionRead): Promise<PartitionPage> {
+    const most = Math.min(bytesMax, PAGE_BYTES_MAX)
+    const plan = () => {
+      const view = this.#viewOf(stream, partition)
+      if (view.streamId !== streamId) throw noSuchStreamError(stream)
+      if (offset < view.offsets.first)
+        throw new MeshError('OffsetGone', `the offset ${offset} of '${stream}' has been removed`)
+      return view.plan(offset, end, most, PAGE_MESSAGES_MAX, withAborted)
+    }
+    return this.readPlanned(stream, plan, most)
+  }
+
+  /**
+   * Reads the messages that `makePlan` locates in the current state, and returns them with their plan. The result may
+   * end before the plan does. Rejects with Overloaded while this node fetches the first message from a peer.
+   */
+  async readPlanned<Made extends Plan>(
+    stream: string,
+    makePlan: () => Made,
+    bytesMax = PAGE_BYTES_MAX,
+  ): Promise<PartitionPage & Pick<Bodies, 'record'> & { readonly plan: Made }> {
+    const plan = makePlan()
+    const { missing, isLost, ...page } = await (plan.sealed
+      ? this.#sealed(plan.sealed, bytesMax)
+      : this.#logged(plan.runs))
+    if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
+    // The missing messages may have been sealed or removed during the read. Then a new plan begins elsewhere.
+    if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax)
+    if (!isLost) throw messagesMissingError(stream)
+    return { ...page, plan, lost: missing }
+  }
+
+  /**
+   * Reads all of these messages from the log. The caller has pinned them, since the state may no longer have them.
+   * `onBytes` gets the size of each message, and may throw to end the read.
+   */
+  async readPinned(ranges: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]> {
+    const messages: Uint8Array[] = []
+    const left = ranges.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
+    for (let first = 0; first < left.length; ) {
+      const page = await this.#logged(left.slice(first, first + RUNS_PER_READ))
+      if (page.messages.length === 0) throw new MeshError('Overloaded', 'this node does not have the message any more')
+      for (const { message } of page.messages) {
+        onBytes?.(message.length)
+        messages.push(message)
+        left[first]!.position++
+        if (--left[first]!.count === 0) first++
+      }
+    }
+    return messages
+  }
+
+  /** Yields the stored runs that cover the offsets from `first` to `end` (exclusive) of a pinned segment. */
+  async *pinnedRuns(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRun> {
+    const size = segment.bytes / (segment.next - segment.first)
+    for (let offset = first; offset < end; ) {
+      const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
+      const read = await this.#options.segments().read(segment, offset, bytes, end - offset)
+      if (!('runs' in read)) {
+        // A node that is short of disk space deletes the files of removed segments even if they are pinned.
+        const isKept = this.#options.replica.machine.streams.segments().some(({ name }) => name === segment.name)
+        if (!isKept) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
+        throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
+      }
+      for (const run of read.runs) {
+        if (offset < end) yield run
+        offset = run.offset + run.count
+      }
+    }
+  }
+
+  async latestTimestamp(stream: string, partition: number): Promise<number> {
+    return await runInSlices(this.#options.clock, this.#viewOf(stream, partition).latestTimestamp())
+  }
+
+  async findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number> {
+    const found = await runInSlices(this.#options.clock, this.#viewOf(stream, partition).findTimestamp(timestampMs))
+    if (typeof found === 'number') return found
+    const offset = await this.#options.segments().offsetAtTime(found, timestampMs, 'timestampMs')
+    return Math.max(offset, this.#viewOf(stream, partition).offsets.first)
+  }
+
+  /** Calls `onChange` after each change of the stream, and with true when the node stops. Returns a cancel function. */
+  watch(name: string, onChange: (isOver: boolean) => void): () => void {
+    const waiting = this.#waiting.get(name) ?? new Set()
+    this.#waiting.set(name, waiting.add(onChange))
+    return () => {
+      if (waiting.delete(onChange) && waiting.size === 0) this.#waiting.delete(name)
+    }
+  }
+
+  /** Wakes the stream's waiting readers. Call it when the stream has new messages or was deleted. */
+  wake(name: string, isOver = false): void {
+    for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
+  }
+
+  /** Ends all waits. */
+  stop(): void {
+    for (const name of [...this.#waiting.keys()]) this.wake(name, true)
+  }
+
+  #viewOf(stream: string, partition: number): PartitionView {
+    const view = this.#options.replica.machine.streams.partition(stream, partition)
+    if (view === undefined) throw noSuchStreamError(stream)
+    return view
+  }
+
+  async #sealed({ partition, segment, offset: from, end, skipped }: SealedRange, bytesMax: number): Promise<Bodies> {
+    const read = await this.#options.segments().read(segment, from, bytesMax, PAGE_MESSAGES_MAX)
+    if (!('runs' in read)) {
+      return {
+        messages: [],
+        ranges: [],
+        missing: [partition, from, Math.min(end, read.lostUntil) - from],
+        isLost: true,
+      }
+    }
+    const messages: OutgoingDelivery[] = []
+    const ranges: Ranges = []
+    for (const run of read.runs) {
+      const { offset, count } = run
+      for (let first = Math.max(from, offset), last = 0; first < Math.min(end, offset + count); first = last) {
+        last = Math.min(end, offset + count, spanAround(skipped, first)[1])
+        const isPassed = run.isMarker || isInSpans(skipped, first)
+        if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(run, i - offset))
+        addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
+      }
+    }
+    return { messages, ranges, record: read.runs[0] }
+  }
+
+  /**
+   * Reads the runs from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
+   */
+  async #logged(runs: readonly PlannedRun[]): Promise<Bodies> {
+    const reader = new MessageReader()
+    const messages: OutgoingDelivery[] = []
+    const ranges: Ranges = []
+    let bytes = 0
+    for (const { partition, offset, count, index, position, tombstone } of runs) {
+      if (count === 0) addRange(ranges, partition, offset, 0)
+      const entry =
+        tombstone || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
+      for (let i = 0; i < count; i++) {
+        const message = tombstone ? tombstoneOf(tombstone, offset) : entry && reader.read(entry, position + i, 1)
+        if (message === undefined)
+          return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
+        bytes += pageBytesOf(message)
+        if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
+        // A view would keep its whole entry in memory, and one answer may draw on thousands of entries.
+        const isSparse = entry !== undefined && SPARSE_FACTOR * count * message.message.length < entry.data.length
+        messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
+        addRange(ranges, partition, offset + i, 1)
+      }
+    }
+    return { messages, ranges }
+  }
+
+  #isLost(index: number): boolean {
+    return this.#options.replica.isAlone || this.#options.bodies.isLost(index)
+  }
+
+  /** Resolves with the log entry, or with undefined if this node does not have it and no peer has sent it in time. */
+  #entryAt(index: number): Promise<Entry | undefined> {
+    const { bodies, clock } = this.#options
+    if (bodies.isLost(index)) return Promise.resolve(undefined)
+    const reading = this.#entries.get(index) ?? bodies.entryAt(index).finally(() => this.#entries.delete(index))
+    this.#entries.set(index, reading)
+    return new Promise((resolve) => {
+      // A single-node cluster has no peer to wait for, so it needs no timeout, however slow its disk is.
+      const cancel = this.#options.replica.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
+      void reading.then(resolve).finally(cancel)
+    })
+  }
+}
+
+function startOf({ sealed, runs }: Plan): string {
+  const first = sealed ?? runs[0]
+  return `${sealed?.segment.name} ${first?.partition} ${first?.offset}`
+}
+
+export function noSuchStreamError(name: string): MeshError {
+  return new MeshError('NotFound', noSuchStreamText(name))
+}
+
+export function messagesMissingError(name: string): MeshError {
+  return new MeshError('Overloaded', `this node lacks the next messages of the stream '${name}', and is fetching them`)
+}
+
+type Ranges = [partition: number, offset: number, count: number][]
+
+function addRange(ranges: Ranges, partition: number, offset: number, count: number): void {
+  const last = ranges.at(-1)
+  if (last?.[0] === partition && last[2] === 0) ranges[ranges.length - 1] = [partition, offset, count]
+  else if (last?.[0] === partition && last[1] + last[2] === offset) last[2] += count
+  else ranges.push([partition, offset, count])
+}
+
+export function pageBytesOf({ message, topic, key, exchange }: OutgoingDelivery): number {
+  return rowBytes(message, topic, key) + (exchange?.length ?? 0)
+}
+
+function messageOf(run: StoredRun, i: number): OutgoingDelivery {
+  const { session, sequence, publishedMs: wallMs, messages } = run
+  const { topic, exchange, key, priority } = run.envelope
+  return { session, sequence: sequence + i, wallMs, topic, attempt: 1, message: messages![i]!, exchange, key, priority }
+}
+
+function tombstoneOf({ key, wallMs }: NonNullable<PlannedRun['tombstone']>, offset: number): OutgoingDelivery {
+  return { session: 0, sequence: offset, wallMs, topic: '', attempt: 1, message: NO_BYTES, key }
+}

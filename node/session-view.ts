@@ -1,0 +1,148 @@
+/**
+ * What the adapters may read from the node's replica. Each session has a view that checks the permissions of its user at
+ * every call, by the table `viewPermissions` (ADR 41).
+ */
+import { MeshError } from '../wire/errors.ts'
+import { missingPermission, type Permission } from '../wire/model/permissions.ts'
+import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
+import { systemClock } from './base/clock.ts'
+import { inSlices, runInSlices } from './base/time-slice.ts'
+import type { NodeCore } from './core/core.ts'
+
+/**
+ * A session may use a member for a name if its user has one of these permissions for the name. `owner` stands for the
+ * session that the queue of this name is exclusive to.
+ */
+const viewPermissions: Readonly<Record<ViewMember, readonly (Permission | 'owner')[]>> = {
+  queueInfo: ['queues', 'owner'],
+  queueStats: ['queues', 'owner'],
+  sharedQueueNames: ['queues'],
+  keepsDeadLetters: ['queues'],
+  deadLetterSources: ['queues'],
+  // The publisher to an SNS topic evaluates the filters and the delays of the topic's subscriptions.
+  exchangeNames: ['queues', 'publish'],
+  exchangeProtocol: ['queues', 'publish'],
+  bindingsFrom: ['queues', 'publish'],
+  targetProtocol: ['publish'],
+  streamMetadata: ['queues'],
+  allStreamMetadata: ['queues'],
+  streamCounts: ['queues'],
+  streamInfo: ['queues'],
+  partition: ['queues'],
+  watchStream: ['queues'],
+  readStream: ['queues'],
+  readPartition: ['queues'],
+  latestTimestamp: ['queues'],
+  findTimestamp: ['queues'],
+  consumerGroup: ['queues'],
+  consumerGroups: ['queues'],
+  isCommitting: ['queues'],
+  describeKey: ['queues'],
+  keyNames: ['queues'],
+  whyUnusable: ['queues'],
+  poppable: ['queues'],
+  unread: ['queues'],
+  needsOf: ['queues'],
+}
+
+export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFacts {
+  const { queues, routing } = machine
+  return {
+    get version() {
+      return machine.version
+    },
+    get prefixes() {
+      return routing.prefixes
+    },
+    get keyCount() {
+      return machine.redis.size
+    },
+    kindOf: queues.kindOf,
+    exchangeSettings: routing.exchangeSettings,
+    mayReachHeaders: routing.mayReachHeaders,
+    hashesHeader: routing.hashesHeader,
+  }
+}
+
+export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: number): SessionView {
+  const { queues, streams, routing, consumerGroups } = machine
+  const { reads } = gateway
+  const allows = (member: ViewMember, name: string) => {
+    const session = gateway.session(id)
+    if (session === undefined) return false
+    return viewPermissions[member].some((each) =>
+      each === 'owner' ? queues.ownerOf(name) === id : session.may(each, name),
+    )
+  }
+  /** Returns the session, or throws the reason why it may not read. */
+  const check = (member: ViewMember, name: string) => {
+    const session = gateway.session(id)
+    if (session === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
+    if (allows(member, name)) return session
+    session.audit.rejected({ action: 'readStream', subject: name, isRoutine: true }, 'Forbidden')
+    const missing = viewPermissions[member][0] as Permission
+    throw new MeshError('Forbidden', missingPermission(session.user.name, missing, name))
+  }
+  /** The lookup comes before the check, so that arbitrary input of a client is not matched against the user's patterns. */
+  const lookup =
+    <Args extends unknown[], Found>(member: ViewMember, find: (name: string, ...args: Args) => Found) =>
+    (name: string, ...args: Args) => {
+      const found = find(name, ...args)
+      return found !== undefined && allows(member, name) ? found : undefined
+    }
+  const read =
+    <Args extends unknown[], Found>(member: ViewMember, load: (name: string, ...args: Args) => Promise<Found>) =>
+    async (name: string, ...args: Args) => {
+      check(member, name)
+      return await load(name, ...args)
+    }
+  const allowedAmong = async (member: ViewMember, names: Iterable<string>) => {
+    const allowed: string[] = []
+    await inSlices(systemClock, names, (name) => allows(member, name) && allowed.push(name))
+    return allowed
+  }
+  return {
+    allows,
+    queueInfo: lookup('queueInfo', queues.info),
+    queueStats: lookup('queueStats', queues.statsWithoutBindings),
+    sharedQueueNames: async (prefix) => {
+      // A set, since the scan returns a queue twice if it is deleted and created again meanwhile.
+      const names = new Set<string>()
+      const isWanted = (name: string) => name.startsWith(prefix) && queues.ownerOf(name) === undefined
+      await inSlices(systemClock, queues.all(), ({ name }) => isWanted(name) && names.add(name))
+      return await allowedAmong('sharedQueueNames', names)
+    },
+    keepsDeadLetters: lookup('keepsDeadLetters', queues.keepsDeadLetters),
+    deadLetterSources: (name) =>
+      allowedAmong('deadLetterSources', allows('deadLetterSources', name) ? queues.deadLetterSources(name) : []),
+    exchangeNames: () =>
+      Array.from(routing.declaredExchanges(), ({ name }) => name).filter((name) => allows('exchangeNames', name)),
+    exchangeProtocol: lookup('exchangeProtocol', routing.exchangeProtocol),
+    bindingsFrom: lookup('bindingsFrom', routing.bindingsFrom),
+    targetProtocol: ({ from, to }) =>
+      allows('targetProtocol', from.name) ? queues.info(to.name)?.protocol : undefined,
+    streamMetadata: lookup('streamMetadata', streams.metadata),
+    allStreamMetadata: () => streams.allMetadata().filter(({ name }) => allows('allStreamMetadata', name)),
+    streamCounts: lookup('streamCounts', streams.counts),
+    streamInfo: read('streamInfo', (name, wallMs?: number) => reads.streams.infoAt(name, wallMs)),
+    partition: lookup('partition', streams.partition),
+    watchStream: (name, onChange) => (allows('watchStream', name) ? reads.partitions.watch(name, onChange) : () => {}),
+    readStream: async (name, cursor) =>
+      await reads.readStream(check('readStream', name), name, cursor, () => check('readStream', name)),
+    readPartition: async (wanted) => {
+      check('readPartition', wanted.stream)
+      return await reads.partitions.read(wanted)
+    },
+    latestTimestamp: read('latestTimestamp', reads.partitions.latestTimestamp.bind(reads.partitions)),
+    findTimestamp: read('findTimestamp', reads.partitions.findTimestamp.bind(reads.partitions)),
+    consumerGroup: lookup('consumerGroup', consumerGroups.get),
+    consumerGroups: () => [...consumerGroups.all()].filter(({ name }) => allows('consumerGroups', name)),
+    isCommitting: lookup('isCommitting', consumerGroups.isCommitting),
+    describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
+    keyNames: async (test) => allowedAmong('keyNames', await runInSlices(systemClock, machine.redis.names(test))),
+    whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),
+    poppable: lookup('poppable', (name) => machine.redis.poppable(name)),
+    unread: lookup('unread', (name, group: string) => machine.redis.unread(name, group)),
+    needsOf: (transaction) => machine.redis.needsOf(transaction).filter(({ name }) => allows('needsOf', name)),
+  }
+}
