@@ -14,10 +14,6 @@ export type RowFrameKind = {
   [K in keyof SessionFrames]: SessionFrames[K] extends Rows ? K : never
 }[keyof SessionFrames]
 
-const NIL = 0xc0
-const FALSE = 0xc2
-const TRUE = 0xc3
-
 const writer = new TokenWriter()
 
 /** Encodes the same frame as `encodeSessionFrame`, but faster. Only the widths of the encoded numbers may differ. */
@@ -56,8 +52,7 @@ function writeRows(rows: Rows): boolean {
       if (typeof field === 'string') writer.string(field)
       else if (typeof field === 'number') writer.number(field)
       else if (field instanceof Uint8Array) writer.binary(field)
-      else if (field === null) writer.byte(NIL)
-      else if (typeof field === 'boolean') writer.byte(field ? TRUE : FALSE)
+      else if (field === null || typeof field === 'boolean') writer.literal(field)
       else {
         writer.undo()
         return false

@@ -5,6 +5,7 @@
  * compared. Lists, tables and other objects are treated like values that are too long to compare.
  */
 
+import { argumentAt, headerEnd, Token, tokenEnd, typeAt } from '../values/tokens.ts'
 import { readValue } from '../values/value-reader.ts'
 import { Extension } from '../values/value-types.ts'
 import { fieldsText, INCOMPARABLE, NO_HEADERS, valueText } from './header-text.ts'
@@ -45,7 +46,7 @@ class Scanner {
   }
 
   headersText(): string {
-    for (let left = this.#enterMap() ?? 0; left > 0; left--) {
+    for (let left = this.#enterMap(); left > 0; left--) {
       if (this.#name() === 'headers') return this.#fields()
       this.#next()
     }
@@ -54,7 +55,7 @@ class Scanner {
 
   #fields(): string {
     const texts = new Map<string, string>()
-    for (let left = this.#enterMap() ?? 0; left > 0; left--) {
+    for (let left = this.#enterMap(); left > 0; left--) {
       const name = this.#name()
       const value = this.#next()
       texts.set(name, isComparable(value) ? valueText(readValue(value)) : INCOMPARABLE)
@@ -68,12 +69,12 @@ class Scanner {
     return String(readValue(name))
   }
 
-  /** Returns the number of entries, and advances to the first one. Undefined if the next value is not a map. */
-  #enterMap(): number | undefined {
-    const token = this.#number(1)
-    if (token >= 0x80 && token < 0x90) return token & 0x0f
-    if (token === 0xde) return this.#number(2)
-    return token === 0xdf ? this.#number(4) : undefined
+  /** Returns the number of entries, and advances to the first one. Returns 0 if the next value is not a map. */
+  #enterMap(): number {
+    const start = this.#at
+    if (start < this.#bytes.length && typeAt(this.#bytes, start) !== Token.map) return 0
+    this.#at = tokenEnd(this.#bytes, start)
+    return argumentAt(this.#bytes, start)
   }
 
   /** Returns the bytes of the next value, nested values included, and advances past it. */
@@ -86,49 +87,18 @@ class Scanner {
   /** Advances past the next token and its payload. Returns the number of nested values that follow. */
   #step(): number {
     if (++this.#values > VALUES_MAX) throw new RangeError('there are too many values')
-    const token = this.#number(1)
-    if (token < 0x80 || token >= 0xe0) return 0
-    if (token < 0x90) return 2 * (token & 0x0f)
-    if (token < 0xa0) return token & 0x0f
-    if (token < 0xc0) return this.#skip(token & 0x1f)
-    // Nil, false and true.
-    if (token < 0xc4) return 0
-    if (token < 0xc7) return this.#skip(this.#number(2 ** (token - 0xc4)))
-    if (token < 0xca) return this.#extension(this.#number(2 ** (token - 0xc7)))
-    // Floats, and then unsigned and signed integers.
-    if (token < 0xcc) return this.#skip(token === 0xca ? 4 : 8)
-    if (token < 0xd4) return this.#skip(2 ** (token % 4))
-    if (token < 0xd9) return this.#extension(2 ** (token - 0xd4))
-    if (token < 0xdc) return this.#skip(this.#number(2 ** (token - 0xd9)))
-    if (token < 0xde) return this.#number(token === 0xdc ? 2 : 4)
-    return 2 * this.#number(token === 0xde ? 2 : 4)
-  }
-
-  #extension(length: number): number {
-    const type = this.#number(1)
-    this.#skip(length)
-    return containers.includes(type) ? 1 : 0
-  }
-
-  #skip(length: number): 0 {
-    this.#at += length
-    if (this.#at > this.#bytes.length) throw new RangeError('the value is cut short')
-    return 0
-  }
-
-  #number(size: number): number {
-    const first = this.#at
-    this.#skip(size)
-    let number = 0
-    for (let i = first; i < this.#at; i++) number = number * 0x100 + this.#bytes[i]!
-    return number
+    const bytes = this.#bytes
+    const start = this.#at
+    this.#at = tokenEnd(bytes, start)
+    const type = typeAt(bytes, start)
+    if (type === Token.extension) return containers.includes(bytes[headerEnd(bytes, start)]!) ? 1 : 0
+    return type === Token.map ? 2 * argumentAt(bytes, start) : type === Token.array ? argumentAt(bytes, start) : 0
   }
 }
 
 function isComparable(value: Uint8Array): boolean {
-  const token = value[0]!
-  if (value.length > VALUE_BYTES_MAX || (token >= 0x80 && token < 0xa0) || (token >= 0xdc && token < 0xe0)) return false
-  if (token >= 0xd4 && token < 0xd9) return comparable.includes(value[1]!)
-  // Longer extensions that can be compared have one byte for their length.
-  return token < 0xc7 || token > 0xc9 || (token === 0xc7 && comparable.includes(value[2]!))
+  const type = typeAt(value, 0)
+  if (value.length > VALUE_BYTES_MAX || type === Token.map || type === Token.array) return false
+  // The extensions that can be compared have at most one byte for their length.
+  return type !== Token.extension || (headerEnd(value, 0) <= 2 && comparable.includes(value[headerEnd(value, 0)]!))
 }

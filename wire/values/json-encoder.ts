@@ -11,12 +11,8 @@ const STEP_CHARS = 16 * 1024
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
-/** The literals of JSON with their MessagePack tokens, by their first letter. */
-const words: Readonly<Record<string, readonly [string, number]>> = {
-  n: ['null', 0xc0],
-  f: ['false', 0xc2],
-  t: ['true', 0xc3],
-}
+/** The literals of JSON, by their first letter. */
+const literals: Readonly<Record<string, boolean | null>> = { n: null, f: false, t: true }
 
 /** An object or an array whose end has not been read yet. */
 interface Container {
@@ -78,10 +74,10 @@ export class JsonEncoder {
     this.#expectsValue = false
     if (next === '{' || next === '[') return this.#begin(next === '{' ? '}' : ']')
     if (next === '"') return this.#tokens.string(this.#string())
-    const word = words[next ?? '']
-    if (word !== undefined && this.#text.startsWith(word[0], this.#at)) {
-      this.#at += word[0].length
-      return this.#tokens.byte(word[1])
+    const literal = literals[next ?? '']
+    if (literal !== undefined && this.#text.startsWith(String(literal), this.#at)) {
+      this.#at += String(literal).length
+      return this.#tokens.literal(literal)
     }
     NUMBER.lastIndex = this.#at
     if (!NUMBER.test(this.#text)) throw this.#unexpected()

@@ -70,6 +70,11 @@ export class TokenWriter {
     this.#bytes[this.#at++] = byte
   }
 
+  /** Writes null or a boolean. */
+  literal(value: boolean | null): void {
+    this.byte(value === null ? 0xc0 : value ? 0xc3 : 0xc2)
+  }
+
   number(value: number): void {
     this.#reserve()
     if (value >>> 0 === value && (value !== 0 || !Object.is(value, -0))) {

@@ -69,9 +69,9 @@ export class ValueWriter {
       case 'number':
         return this.#tokens.number(value)
       case 'object':
-        return value === null ? this.#tokens.byte(0xc0) : this.#object(value as Fields)
+        return value === null ? this.#tokens.literal(null) : this.#object(value as Fields)
       case 'boolean':
-        return this.#tokens.byte(value ? 0xc3 : 0xc2)
+        return this.#tokens.literal(value)
       case 'undefined':
         return this.#tokens.extensionOfByte(Extension.undefined, 0)
       case 'bigint':

@@ -7,23 +7,28 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
+import {
+  argumentAt,
+  binaryTag,
+  HEADER_BYTES_MAX,
+  headerEnd,
+  stringTag,
+  Tag,
+  Token,
+  typeAt,
+  writeHeader,
+} from '../../../wire/values/tokens.ts'
 import { convertMessage } from '../shared/body.ts'
 import { jsonOf } from '../shared/json.ts'
 
 /** Alternating names and values. */
 export type Fields = readonly Uint8Array[]
 
-/**
- * MessagePack's tags for a string and for bytes with an 8-bit length. The tags for 16 and 32 bits follow each of them.
- */
-const [TEXT, BYTES] = [0xd9, 0xc4]
-const [SHORT_TEXT, SHORT_MAP, MAP, ARRAY] = [0xa0, 0x80, 0xdf, 0xdd]
-const HEAD_BYTES_MAX = 5
 /** The name of the only field of an entry whose body is not an object. */
 const BODY = Buffer.from('body')
 
 export function messageOfString(value: Uint8Array): Uint8Array {
-  const message = Buffer.allocUnsafe(1 + HEAD_BYTES_MAX + value.length)
+  const message = Buffer.allocUnsafe(1 + HEADER_BYTES_MAX + value.length)
   message[0] = 0
   return message.subarray(0, writeString(message, 1, value, isText(value)))
 }
@@ -31,14 +36,13 @@ export function messageOfString(value: Uint8Array): Uint8Array {
 /** Encodes the items of `fields` from the index `first` on. */
 export function messageOfFields(fields: Fields, first = 0): Uint8Array {
   const count = fields.length - first
-  let [size, isMap] = [1 + HEAD_BYTES_MAX, true]
-  for (let i = first; i < fields.length; i++) size += HEAD_BYTES_MAX + fields[i]!.length
+  let [size, isMap] = [1 + HEADER_BYTES_MAX, true]
+  for (let i = first; i < fields.length; i++) size += HEADER_BYTES_MAX + fields[i]!.length
   for (let i = first; i < fields.length; i += 2) isMap &&= isText(fields[i]!)
   const message = Buffer.allocUnsafe(size)
-  const isShort = isMap && count < 32
   message[0] = 0
-  message[1] = isShort ? SHORT_MAP + count / 2 : isMap ? MAP : ARRAY
-  let at = isShort ? 2 : message.writeUInt32BE(isMap ? count / 2 : count, 2)
+  const tag = !isMap ? Tag.array32 : count < 32 ? Tag.fixmap + count / 2 : Tag.map32
+  let at = writeHeader(message, 1, tag, isMap ? count / 2 : count)
   for (let i = 0; i < count; i++) {
     const field = fields[first + i]!
     at = writeString(message, at, field, isMap && (i % 2 === 0 || isText(field)))
@@ -55,10 +59,7 @@ function isText(bytes: Uint8Array): boolean {
 
 function writeString(message: Buffer, start: number, value: Uint8Array, asText: boolean): number {
   const { length } = value
-  const width = length < 0x100 ? 0 : length < 0x10000 ? 1 : 2
-  const isShort = asText && length < 32
-  message[start] = isShort ? SHORT_TEXT + length : (asText ? TEXT : BYTES) + width
-  const at = isShort ? start + 1 : message.writeUIntBE(length, start + 1, 2 ** width)
+  const at = writeHeader(message, start, asText ? stringTag(length) : binaryTag(length), length)
   message.set(value, at)
   return at + length
 }
@@ -73,12 +74,10 @@ export function stringOf(message: Uint8Array): Uint8Array {
  * Values that are neither text nor bytes become JSON.
  */
 export function hashOf(message: Uint8Array): Fields | undefined {
-  const tag = message[0] === 0 ? message[1]! : 0
-  const length = tag === MAP || tag === ARRAY ? readLength(message, 2, 4) : tag - SHORT_MAP
-  const own =
-    tag === MAP || tag === ARRAY
-      ? readStrings(message, 6, tag === MAP ? 2 * length : length)
-      : length > 0 && length < 16 && readStrings(message, 2, 2 * length)
+  // The SDK writes its objects with the tag map16, which `messageOfFields` never uses.
+  const isMap = typeAt(message, 1) === Token.map && message[1] !== Tag.map16
+  const isOwn = message[0] === 0 && (isMap || message[1] === Tag.array32)
+  const own = isOwn && readStrings(message, headerEnd(message, 1), (isMap ? 2 : 1) * argumentAt(message, 1))
   if (own && own.length > 0 && own.length % 2 === 0) return own
   try {
     const body = decodeBody(decodeMessage(message).body)
@@ -102,20 +101,11 @@ function readStrings(message: Uint8Array, start: number, count: number): Uint8Ar
   const strings: Uint8Array[] = []
   let at = start
   while (strings.length < count && at < message.length) {
-    const tag = message[at++]!
-    const isShort = tag >= SHORT_TEXT && tag < SHORT_TEXT + 32
-    const width = tag - (tag >= TEXT ? TEXT : BYTES)
-    if (!isShort && (width < 0 || width > 2)) return undefined
-    const length = isShort ? tag - SHORT_TEXT : readLength(message, at, 2 ** width)
-    if (!isShort) at += 2 ** width
-    strings.push(message.subarray(at, at + length))
-    at += length
+    const type = typeAt(message, at)
+    if (type !== Token.string && type !== Token.binary) return undefined
+    const first = headerEnd(message, at)
+    at = first + argumentAt(message, at)
+    strings.push(message.subarray(first, at))
   }
   return at === message.length && strings.length === count ? strings : undefined
-}
-
-function readLength(message: Uint8Array, at: number, bytes: number): number {
-  let length = 0
-  for (let i = 0; i < bytes; i++) length = 0x100 * length + (message[at + i] ?? 0)
-  return length
 }

@@ -3,6 +3,7 @@
  * and hundreds of megabytes at each delivery through an adapter.
  */
 import { decodeBody } from '../../../wire/message/message.ts'
+import { argumentAt, headerEnd, Token, tokenEnd, typeAt } from '../../../wire/values/tokens.ts'
 import { jsonOf } from './json.ts'
 
 /** Shorter bodies are decoded, which is faster for most of them. */
@@ -15,9 +16,8 @@ const BACKSLASH = 0x5c
  * short, is neither an array nor a map, is malformed, or has an extension type or a non-string key.
  */
 export function largeJsonOf(body: Uint8Array): Uint8Array | undefined {
-  const token = body[0]!
-  const isContainer = (token >= 0x80 && token < 0xa0) || (token >= 0xdc && token < 0xe0)
-  if (body.length <= DECODED_BYTES_MAX || !isContainer) return undefined
+  const type = typeAt(body, 0)
+  if (body.length <= DECODED_BYTES_MAX || (type !== Token.map && type !== Token.array)) return undefined
   try {
     return new Converter(body).json()
   } catch {
@@ -43,20 +43,17 @@ class Converter {
   }
 
   #value(isKey: boolean): void {
+    const body = this.#body
     const start = this.#at
-    const token = this.#number(1)
-    if (token >= 0xa0 && token < 0xc0) return this.#string(start, token & 0x1f)
-    if (token >= 0xd9 && token < 0xdc) return this.#string(start, this.#number(1 << (token - 0xd9)))
+    this.#at = tokenEnd(body, start)
+    const type = typeAt(body, start)
+    if (type === Token.string) return this.#string(start)
     if (isKey) throw new RangeError('a key is no string')
-    if (token < 0x80 || token >= 0xe0) return this.#ascii(String((token << 24) >> 24))
-    if (token < 0xa0) return this.#container(token < 0x90, token & 0x0f)
-    if (token >= 0xdc) return this.#container(token >= 0xde, this.#number(token % 2 === 0 ? 2 : 4))
-    if (token === 0xc0) return this.#ascii('null')
-    if (token === 0xc2 || token === 0xc3) return this.#ascii(String(token === 0xc3))
-    if (token >= 0xc4 && token < 0xc7) this.#skip(this.#number(1 << (token - 0xc4)))
-    else if (token === 0xca || token === 0xcb) this.#skip(token === 0xca ? 4 : 8)
-    else if (token >= 0xcc && token < 0xd4) this.#skip(1 << (token % 4))
-    else throw new RangeError('an extension type')
+    if (type === Token.extension) throw new RangeError('an extension type')
+    if (type === Token.map || type === Token.array) return this.#container(type === Token.map, argumentAt(body, start))
+    if (type === Token.nil) return this.#ascii('null')
+    if (type === Token.boolean) return this.#ascii(String(argumentAt(body, start) === 1))
+    if (type === Token.integer) return this.#ascii(String(argumentAt(body, start)))
     this.#decoded(start)
   }
 
@@ -73,10 +70,10 @@ class Converter {
     this.#ascii(isMap ? '}' : ']')
   }
 
-  /** `start` is the offset of the string's header. */
-  #string(start: number, length: number): void {
-    const first = this.#skip(length)
-    this.#reserve(length + 2)
+  /** Converts the string that was just skipped. `start` is the offset of its header. */
+  #string(start: number): void {
+    const first = headerEnd(this.#body, start)
+    this.#reserve(this.#at - first + 2)
     let to = this.#length
     this.#json[to++] = QUOTE
     for (let at = first; at < this.#at; at++) {
@@ -107,18 +104,5 @@ class Converter {
     const larger = Buffer.allocUnsafe(2 * this.#length + bytes)
     this.#json.copy(larger, 0, 0, this.#length)
     this.#json = larger
-  }
-
-  /** Returns the offset of the skipped bytes. */
-  #skip(length: number): number {
-    this.#at += length
-    if (this.#at > this.#body.length) throw new RangeError('the value is cut short')
-    return this.#at - length
-  }
-
-  #number(size: number): number {
-    let number = 0
-    for (let at = this.#skip(size); at < this.#at; at++) number = number * 0x100 + this.#body[at]!
-    return number
   }
 }

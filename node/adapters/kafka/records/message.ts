@@ -14,6 +14,8 @@ import { limits } from '../../../../wire/limits.ts'
 import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../../../wire/message/layout.ts'
 import { encodeProperties, type MessageProperties } from '../../../../wire/message/message.ts'
+import { bodyOffsetOf } from '../../../../wire/message/raw-message.ts'
+import { binaryAt, binaryTag, headerBytes, Tag, writeHeader } from '../../../../wire/values/tokens.ts'
 import { convertMessage } from '../../shared/body.ts'
 import { jsonOf } from '../../shared/json.ts'
 import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts'
@@ -24,13 +26,13 @@ const HAS_HEADERS = 4
 const FIXED_BYTES = 9
 
 const HASH_PREFIX = 'sha256:'
-const NIL = 0xc0
-const BINARY_8 = 0xc4
-/**
- * The start of the properties in MessagePack, up to the value of the first field, `kafka`. The third byte is the number
- * of fields.
- */
-const PROPERTIES_START = Buffer.from('\xde\x00\x01\xa5kafka', 'latin1')
+/** The encoded properties of a record without headers or key bytes, except for the content of their field `kafka`. */
+const PROPERTIES_START = Buffer.from(
+  encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
+)
+/** In these bytes, the offset of the number of fields, and the offset after the name `kafka`. */
+const FIELD_COUNT_AT = 2
+const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 const NO_HEADERS = Buffer.of(0)
 
 export interface KafkaRecord {
@@ -62,7 +64,6 @@ export function writeMessage(out: ByteWriter, record: ProducedRecord): string | 
   const start = out.reserve(PROPERTIES_AT)
   if (keyBytes === undefined && !hasHeaders) {
     out.put(PROPERTIES_START)
-    writeBinaryHead(out, FIXED_BYTES)
     writeFixed(out, flags, record.timestampMs)
   } else {
     const own = new ByteWriter(FIXED_BYTES + 10 + (keyBytes?.length ?? 0) + headers.length)
@@ -73,9 +74,11 @@ export function writeMessage(out: ByteWriter, record: ProducedRecord): string | 
   }
   out.bytes[start] = HAS_PROPERTIES | COUNTS_BODY_ONLY
   out.bytes.writeUInt32LE(out.at - start - PROPERTIES_AT, start + 1)
-  if (value === null) out.byte(NIL)
+  if (value === null) out.byte(Tag.nil)
   else {
-    writeBinaryHead(out, value.length)
+    const tag = binaryTag(value.length)
+    const at = out.reserve(headerBytes(tag))
+    writeHeader(out.bytes, at, tag, value.length)
     out.put(value)
   }
   return keyBytes === undefined ? text : HASH_PREFIX + createHash('sha256').update(keyBytes).digest('base64url')
@@ -93,13 +96,6 @@ function writeFixed(out: ByteWriter, flags: number, timestampMs: number): void {
   const at = out.reserve(FIXED_BYTES)
   out.bytes[at] = flags
   out.bytes.writeDoubleLE(timestampMs, at + 1)
-}
-
-function writeBinaryHead(out: ByteWriter, length: number): void {
-  const form = length < 0x100 ? 0 : length < 0x10000 ? 1 : 2
-  const at = out.reserve(1 + (1 << form))
-  out.bytes[at] = BINARY_8 + form
-  out.bytes.writeUIntBE(length, at + 1, 1 << form)
 }
 
 /** Writes bytes with a varint length, as used for a record's key and value and for a header's name and value. */
@@ -170,12 +166,12 @@ const fixedView = new DataView(new ArrayBuffer(8))
  */
 function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: number): KafkaRecord | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0) return undefined
-  for (let i = 0; i < PROPERTIES_START.length; i++) {
-    if (message[PROPERTIES_AT + i] !== PROPERTIES_START[i] && i !== 2) return undefined
+  for (let i = 0; i < NAME_END; i++) {
+    if (message[PROPERTIES_AT + i] !== PROPERTIES_START[i] && i !== FIELD_COUNT_AT) return undefined
   }
-  const own = binaryAt(message, PROPERTIES_AT + PROPERTIES_START.length)
-  const bodyAt = PROPERTIES_AT + message[1]! + message[2]! * 2 ** 8 + message[3]! * 2 ** 16 + message[4]! * 2 ** 24
-  const value = message[bodyAt] === NIL ? null : binaryAt(message, bodyAt)
+  const own = binaryAt(message, PROPERTIES_AT + NAME_END)
+  const bodyAt = bodyOffsetOf(message)
+  const value = message[bodyAt] === Tag.nil ? null : binaryAt(message, bodyAt)
   if (own === undefined || own.length < FIXED_BYTES || value === undefined) return undefined
   for (let i = 0; i < 8; i++) fixedView.setUint8(i, own[1 + i]!)
   const [flags, hasAppendTime] = [own[0]!, (own[0]! & HAS_APPEND_TIME) !== 0]
@@ -208,15 +204,6 @@ function checked(headers: Buffer): Buffer<ArrayBuffer> {
 /** Whether this is a valid timestamp; -1 means "none". The bound keeps the timestamp deltas within a batch exact. */
 export function isTimestamp(ms: number): boolean {
   return Number.isInteger(ms) && Math.abs(ms) < 2 ** 51
-}
-
-function binaryAt(message: Uint8Array, at: number): Uint8Array | undefined {
-  const form = message[at]! - BINARY_8
-  if (!(form >= 0 && form <= 2)) return undefined
-  const first = at + 1 + (1 << form)
-  let length = 0
-  for (let i = at + 1; i < first; i++) length = 0x100 * length + message[i]!
-  return first + length <= message.length ? message.subarray(first, first + length) : undefined
 }
 
 /** Encodes a message's headers for a record. Bytes stay unchanged, a string becomes UTF-8, and any other value JSON. */
