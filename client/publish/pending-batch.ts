@@ -1,7 +1,7 @@
 /** A batch or a pipeline that waits for its outcome (wire/frames/batch.ts, pipeline.ts). Only protocol adapters send them. */
 import type { MeshError } from '../../wire/errors.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
-import type { Result } from './pending-items.ts'
+import { PendingCall, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
 /** Where and when the batch was stored. A producer's duplicate gets the result of the first one. */
@@ -24,42 +24,19 @@ const FOLLOWER = {
   fail() {},
 }
 
-export class PendingBatch implements Outgoing {
-  readonly command = undefined
-  readonly topic = ''
-  readonly attributes = undefined
-  message: Uint8Array | undefined
+export class PendingBatch extends PendingCall<BatchAck> implements Outgoing {
   /** Holds the messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   readonly parts: readonly Outgoing[]
-  readonly charge: number
-  readonly deadlineMs: number
-  readonly promise: Promise<BatchAck>
-  isOver = false
-  ordinal = 0
-  #resolve!: (ack: BatchAck) => void
-  #reject!: (error: MeshError) => void
 
   constructor(builder: PublishFrameBuilder, deadlineMs: number) {
+    super(builder.length, deadlineMs)
     this.builder = builder
     this.parts = new Array<Outgoing>(builder.count).fill(FOLLOWER).fill(this, 0, 1)
-    this.charge = builder.length
-    this.deadlineMs = deadlineMs
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
   }
 
   complete(_sequence: number, error: MeshError | undefined, result: Result | undefined): void {
-    if (error !== undefined) return this.fail(error)
-    if (this.isOver) return
-    this.isOver = true
-    this.#resolve({ offset: result?.firstOffset as number, wallMs: result?.wallMs as number })
-  }
-
-  fail(error: MeshError): void {
-    this.isOver = true
-    this.#reject(error)
+    if (error !== undefined) this.fail(error)
+    else this.succeed({ offset: result?.firstOffset as number, wallMs: result?.wallMs as number })
   }
 }

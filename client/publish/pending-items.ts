@@ -105,30 +105,57 @@ export function ackOf(identity: SessionIdentity, sequence: number, result: Resul
   return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true, ...place }
 }
 
-export class CommandItem implements Outgoing {
-  readonly command: ControlCommand
+/** The common part of commands, transactions and batches. Each of them is sent in a frame of its own. */
+export abstract class PendingCall<Value> {
+  readonly command: ControlCommand | undefined
   readonly topic = ''
-  readonly message = undefined
+  message: Uint8Array | undefined
   readonly attributes = undefined
   readonly charge: number
   readonly deadlineMs: number
-  readonly promise: Promise<Result>
+  readonly promise: Promise<Value>
   isOver = false
   ordinal = 0
-  #isComplete = false
-  readonly #onResult: OnResult | undefined
-  #resolve!: (result: Result) => void
+  /** Stops listening to the caller's signal. */
+  unwatch: (() => void) | undefined
+  #resolve!: (value: Value) => void
   #reject!: (error: unknown) => void
 
-  constructor(command: ControlCommand, charge: number, deadlineMs: number, onResult?: OnResult) {
+  constructor(charge: number, deadlineMs: number, command?: ControlCommand) {
     this.command = command
     this.charge = charge
     this.deadlineMs = deadlineMs
-    this.#onResult = onResult
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
+  }
+
+  /** Rejects the promise, unless it is settled already. */
+  fail(error: unknown): void {
+    if (this.#end()) this.#reject(error)
+  }
+
+  /** Resolves the promise, unless it is settled already. */
+  protected succeed(value: Value): void {
+    if (this.#end()) this.#resolve(value)
+  }
+
+  #end(): boolean {
+    if (this.isOver) return false
+    this.isOver = true
+    this.unwatch?.()
+    return true
+  }
+}
+
+export class CommandItem extends PendingCall<Result> implements Outgoing {
+  #isComplete = false
+  readonly #onResult: OnResult | undefined
+
+  constructor(command: ControlCommand, charge: number, deadlineMs: number, onResult?: OnResult) {
+    super(charge, deadlineMs, command)
+    this.#onResult = onResult
   }
 
   complete(_sequence: number, error: MeshError | undefined, result: Result = {}): void {
@@ -138,18 +165,8 @@ export class CommandItem implements Outgoing {
     try {
       this.#onResult?.(result, this.isOver)
     } catch (thrown) {
-      return this.#end(thrown)
+      return this.fail(thrown)
     }
-    this.isOver = true
-    this.#resolve(result)
-  }
-
-  fail(error: MeshError): void {
-    this.#end(error)
-  }
-
-  #end(error: unknown): void {
-    this.isOver = true
-    this.#reject(error)
+    this.succeed(result)
   }
 }

@@ -5,7 +5,7 @@ import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import { exemptFromFailure } from '../message/settlement.ts'
-import { ackOf, type Packed, type Result } from './pending-items.ts'
+import { ackOf, type Packed, PendingCall, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
 /** Options of `client.transaction`. */
@@ -68,22 +68,11 @@ export function contentOf(
   }
 }
 
-export class PendingTransaction implements Outgoing {
-  readonly command = undefined
-  readonly topic = ''
-  readonly attributes = undefined
-  message: Uint8Array | undefined
+export class PendingTransaction extends PendingCall<TransactionResult> implements Outgoing {
   /** Holds the transaction's messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   /** One item for each sequence of the frame. */
   readonly parts: readonly Outgoing[]
-  readonly charge: number
-  readonly deadlineMs: number
-  readonly promise: Promise<TransactionResult>
-  isOver = false
-  ordinal = 0
-  /** Stops listening to the caller's signal. */
-  unwatch: (() => void) | undefined
   readonly #identity: SessionIdentity
   readonly #messages: number
   readonly #onDecided: TransactionContent['decided']
@@ -91,22 +80,15 @@ export class PendingTransaction implements Outgoing {
   /** The log index and position of the transaction's first message, if the cluster reports them (`PositionAck`). */
   #place: Result | undefined
   #isDecided = false
-  #resolve!: (result: TransactionResult) => void
-  #reject!: (error: MeshError) => void
 
   constructor(identity: SessionIdentity, content: TransactionContent, charge: number, deadlineMs: number) {
+    super(charge, deadlineMs)
     this.#identity = identity
     this.#messages = content.messages
     this.#onDecided = content.decided
     this.builder = content.builder
-    this.charge = charge
-    this.deadlineMs = deadlineMs
     this.#ids = new Array(content.builder.count).fill(undefined)
     this.parts = this.#ids.map((_, index) => new Part(this, index))
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
   }
 
   complete(_sequence: number, error: MeshError | undefined): void {
@@ -120,9 +102,7 @@ export class PendingTransaction implements Outgoing {
     // Duplicates are reported before the other messages.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
-    if (this.isOver) return
-    this.#end()
-    this.#resolve({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#place })
+    this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#place })
   }
 
   /** Called when the cluster has rejected the transaction, or has lost the session. */
@@ -132,11 +112,9 @@ export class PendingTransaction implements Outgoing {
   }
 
   /** Rejects the promise. Unless the transaction was never sent, the cluster may still apply it. */
-  fail(error: MeshError): void {
+  override fail(error: MeshError): void {
     if (error.outcome === 'not-applied') this.#decide(error)
-    if (this.isOver) return
-    this.#end()
-    this.#reject(error)
+    super.fail(error)
   }
 
   #decide(rejection: MeshError | undefined): void {
@@ -145,11 +123,6 @@ export class PendingTransaction implements Outgoing {
     // A full disk or queue is no failure of the handler that made the transaction.
     if (rejection?.code === 'DiskFull' || rejection?.code === 'QueueFull') exemptFromFailure(rejection)
     this.#onDecided(rejection)
-  }
-
-  #end(): void {
-    this.isOver = true
-    this.unwatch?.()
   }
 }
 
