@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { frameStart, readEntry } from '../../node/machine/entry/entry.ts'
+import { readFields } from '../../node/machine/entry/msgpack-reader.ts'
 import { encodeNodeCommand } from '../../node/machine/entry/node-command.ts'
 import { Proposer } from '../../node/replica/proposer.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
-import { readCommand } from '../../wire/frames/control.ts'
 import { ReportKind } from '../../wire/frames/job-reports.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
@@ -255,7 +255,7 @@ describe('the proposer', () => {
     expect(entries).toEqual([])
     clock.advance(1)
     const { view, start, end } = readEntry(entries[0]!)!
-    expect(readCommand(entries[0]!, view, start(0), end(0) - start(0))).toEqual({ type: 'advance' })
+    expect(readFields(entries[0]!, view, start(0), end(0) - start(0))).toEqual({ type: 'advance' })
     proposer.watchTimers(900)
     clock.advance(600)
     expect(entries).toHaveLength(2)

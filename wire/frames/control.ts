@@ -3,15 +3,7 @@
  * layout.
  */
 
-import {
-  FrameKind,
-  LOG_FRAME_VERSION,
-  LOG_HEADER_BYTES,
-  type LogHeader,
-  logHeader,
-  viewOf,
-  writeLogHeader,
-} from '../frame.ts'
+import { FrameKind, LOG_HEADER_BYTES, type LogHeader, viewOf, writeLogHeader } from '../frame.ts'
 import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
@@ -22,7 +14,7 @@ import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { ScheduleDefinition } from '../model/schedule.ts'
 import type { GroupStart, RetentionLimits } from '../model/stream.ts'
-import { decode, encode } from '../values/msgpack.ts'
+import { encode } from '../values/msgpack.ts'
 import type { DeathReason } from './deliver.ts'
 
 /** A binding from an exchange to a queue or to another exchange. Exactly one of `queue` and `toExchange` is set. */
@@ -436,25 +428,4 @@ export function encodeCommandFrame(header: LogHeader, command: object): Uint8Arr
   writeLogHeader(viewOf(frame), 0, header, frame.length)
   frame.set(body, LOG_HEADER_BYTES)
   return frame
-}
-
-/**
- * Returns the command as it was sent, without checking its fields. Undefined if it is not a MessagePack map. Never
- * throws.
- */
-export function readCommand(
-  bytes: Uint8Array,
-  view: DataView,
-  at: number,
-  length: number,
-): Record<string, unknown> | undefined {
-  if (length < LOG_HEADER_BYTES || at + length > bytes.length) return undefined
-  if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
-  try {
-    const command = decode(bytes.subarray(at + LOG_HEADER_BYTES, at + length))
-    if (typeof command !== 'object' || command === null || Array.isArray(command)) return undefined
-    return command as Record<string, unknown>
-  } catch {
-    return undefined
-  }
 }

@@ -6,8 +6,8 @@
 import type { OpenSocket, SocketHandlers } from '../../../client/index.ts'
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
-import { FrameKind, logHeader, PROTOCOL_VERSION, viewOf } from '../../../wire/frame.ts'
-import { type ControlCommand, readCommand } from '../../../wire/frames/control.ts'
+import { FrameKind, LOG_HEADER_BYTES, logHeader, PROTOCOL_VERSION, viewOf } from '../../../wire/frame.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { encodeDeliverFrame, type IncomingDelivery } from '../../../wire/frames/deliver.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import {
@@ -29,6 +29,7 @@ import { readSettleItem, type SettleItem, settleFailure, settleItemCount } from 
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
+import { decode } from '../../../wire/values/msgpack.ts'
 
 interface LogStamp {
   readonly session: number
@@ -284,8 +285,8 @@ export class ScriptedNode {
 
   #control(socket: ScriptedSocket, frame: Uint8Array): void {
     const view = viewOf(frame)
-    const command = readCommand(frame, view, 0, frame.length) as ControlCommand | undefined
-    if (command === undefined) throw new Error('a control frame that is not whole')
+    if (logHeader.length(view, 0) !== frame.length) throw new Error('a control frame that is not whole')
+    const command = decode(frame.subarray(LOG_HEADER_BYTES)) as ControlCommand
     const stamp = stampOf(view)
     this.controls.push({ ...stamp, command })
     if (!this.auto.control) return

@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest'
+import { readFields } from '../../../node/machine/entry/msgpack-reader.ts'
 import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
-import { type ControlCommand, encodeControlFrame, readCommand } from '../../../wire/frames/control.ts'
+import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
 import { flips, hex, prefixes } from '../support.ts'
 
 const stamp = { group: 0, session: 4097, epoch: 8192, sequence: 7, seen: 6 }
 
 function read(frame: Uint8Array) {
-  return readCommand(frame, viewOf(frame), 0, frame.length)
+  return readFields(frame, viewOf(frame), 0, frame.length)
 }
 
 const commands: ControlCommand[] = [
