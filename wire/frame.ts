@@ -2,7 +2,7 @@
  * The kinds of frames between a client and a node, and the header that every log frame starts with. docs/PROTOCOL.md
  * has the same layouts as pictures. All numbers are little-endian; f64 holds integers below 2^53.
  *
- * A *log frame* (publish, settle, control) becomes part of a log entry unchanged: gateway and leader forward its bytes
+ * A *log frame* (the kinds below 32) becomes part of a log entry unchanged: gateway and leader forward its bytes
  * without decoding them (docs/ARCHITECTURE.md). All other frames end at the node at the other end of the socket.
  */
 
@@ -15,6 +15,10 @@ export const FrameKind = {
   publish: 1,
   settle: 2,
   control: 3,
+  /** A Kafka record batch. Since machine version 6 (wire/frames/version-5.ts has the earlier form). */
+  batch: 4,
+  /** Redis transactions and their messages. Since machine version 6, like `batch`. */
+  pipeline: 5,
   /** A log frame about sessions and time, which a node proposes itself. A client may not send it. */
   node: 16,
   /**
@@ -56,7 +60,10 @@ export const FrameKind = {
 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
 
-/** Version of the layout of log frames. Each log frame contains it, since log frames are stored. */
+/**
+ * Version of the layout of log frames. Each log frame contains it, since log frames are stored. Frames with messages may
+ * also have version 2 (wire/frames/publish-header.ts).
+ */
 export const LOG_FRAME_VERSION = 1
 
 /**
@@ -82,13 +89,27 @@ export const logHeader = {
   tableBytes: (view: DataView, at: number) => view.getUint32(at + 44, true),
 } as const
 
-export interface LogHeader {
-  readonly kind: FrameKind
+/** The fields of the header that the sender's session determines. */
+export interface FrameStamp {
   readonly group: number
   readonly session: number
   readonly epoch: number
   readonly sequence: number
   readonly seen: number
+}
+
+export function readFrameStamp(view: DataView, at: number): FrameStamp {
+  return {
+    group: logHeader.group(view, at),
+    session: logHeader.session(view, at),
+    epoch: logHeader.epoch(view, at),
+    sequence: logHeader.sequence(view, at),
+    seen: logHeader.seen(view, at),
+  }
+}
+
+export interface LogHeader extends FrameStamp {
+  readonly kind: FrameKind
   readonly count: number
   readonly tableBytes: number
 }

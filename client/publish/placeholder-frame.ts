@@ -2,15 +2,13 @@
  * Builds replacements for a log frame that the node will never accept. The sequences of that frame must still be used
  * up, so that later frames can follow without a gap.
  */
-import { viewOf } from '../../wire/frame.ts'
+import { type FrameStamp, viewOf } from '../../wire/frame.ts'
 import { PublishFrameBuilder, readPublishFrame } from '../../wire/frames/publish.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
 
-type Stamp = Parameters<PublishFrameBuilder['finish']>[0]
-
 /** A frame that uses up one sequence and has no effect, since the cluster rejects a message without a topic. */
-export function emptyFrame(stamp: Stamp): Uint8Array {
+export function emptyFrame(stamp: FrameStamp): Uint8Array {
   return frameOf('', encodeMessage(null, undefined), stamp)
 }
 
@@ -18,7 +16,7 @@ export function emptyFrame(stamp: Stamp): Uint8Array {
  * Puts each message of a publish frame into a frame of its own, so that one bad message fails alone. Returns undefined
  * if the frame cannot be read.
  */
-export function splitFrame(frame: Uint8Array, stamp: Stamp): Uint8Array[] | undefined {
+export function splitFrame(frame: Uint8Array, stamp: FrameStamp): Uint8Array[] | undefined {
   const whole = readPublishFrame(frame, viewOf(frame), 0, frame.length)
   if (whole === undefined) return undefined
   return Array.from({ length: whole.count }, (_, i) => {
@@ -27,7 +25,7 @@ export function splitFrame(frame: Uint8Array, stamp: Stamp): Uint8Array[] | unde
   })
 }
 
-function frameOf(topic: string, message: Uint8Array, stamp: Stamp, attributes?: MessageAttributes): Uint8Array {
+function frameOf(topic: string, message: Uint8Array, stamp: FrameStamp, attributes?: MessageAttributes): Uint8Array {
   const builder = new PublishFrameBuilder()
   builder.add(topic, message, attributes)
   return builder.finish(stamp)

@@ -10,6 +10,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { onlyAcknowledges } from '../../wire/frames/publish.ts'
+import { isPublishKind, publishHeader } from '../../wire/frames/publish-header.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import {
   encodeConfirmFrame,
@@ -24,7 +25,7 @@ import {
   type Resumed,
 } from '../../wire/frames/session.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
-import { TRANSACTION_MARK } from '../../wire/frames/transaction-acks.ts'
+import { toVersion5 } from '../../wire/frames/version-5.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Permission } from '../../wire/model/permissions.ts'
@@ -32,6 +33,7 @@ import type { Access, User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
+import { rulesOf } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import type { BodyReader } from '../replica/body-reader.ts'
 import type { Router } from '../replica/router.ts'
@@ -141,9 +143,11 @@ export class ClientSession {
 
   /** Throws MeshError on a frame that is not allowed. The caller then closes the socket. */
   receive(frame: Uint8Array): void {
-    if (frame.length > SMALL_FRAME_BYTES_MAX && frame[0] !== FrameKind.publish) throw tooLarge()
+    if (frame.length > SMALL_FRAME_BYTES_MAX && !isPublishKind(frame[0])) throw tooLarge()
     switch (frame[0]) {
       case FrameKind.publish:
+      case FrameKind.batch:
+      case FrameKind.pipeline:
       case FrameKind.control:
       case FrameKind.settle:
         return this.#submit(frame)
@@ -174,7 +178,11 @@ export class ClientSession {
     if (frame.length < LOG_HEADER_BYTES) throw new MeshError('Protocol', 'the log frame is cut short')
     if (frame.length > this.#logFrameBytesMax(frame[0]!)) throw tooLarge()
     const view = viewOf(frame)
-    if (logHeader.version(view, 0) !== LOG_FRAME_VERSION || logHeader.length(view, 0) !== frame.length) {
+    const isExtended = publishHeader.isExtended(view, 0)
+    if (
+      (logHeader.version(view, 0) !== LOG_FRAME_VERSION && !isExtended) ||
+      logHeader.length(view, 0) !== frame.length
+    ) {
       throw new MeshError('Protocol', 'the log frame has a wrong version or length')
     }
     const { session, epoch } = this.attachment
@@ -189,21 +197,28 @@ export class ClientSession {
     this.#options.router.onSeen(session, logHeader.seen(view, 0))
     if (frame[0] === FrameKind.settle) return this.#options.router.submitSettle(session, sequence, frame)
     const count = frame[0] === FrameKind.control ? 1 : logHeader.count(view, 0)
-    const mayBeBatch = logHeader.tableBytes(view, 0) >= TRANSACTION_MARK
-    if (count < 1 || count > (mayBeBatch ? limits.batchMessagesMax : limits.frameMessagesMax))
+    if (count < 1 || count > publishHeader.countMax(view, 0))
       throw new MeshError('Protocol', 'the frame has no messages, or too many')
     // A frame after a gap is never applied, so the router would resend it forever.
     if (sequence > this.#lastSequence + 1) throw new MeshError('Protocol', 'the frame skips a sequence')
+    const needsOldForm = isExtended && !rulesOf(this.#options.machineVersion()).hasExtendedFrames
+    const forwarded = needsOldForm ? toVersion5(frame) : frame
+    if (forwarded === undefined)
+      throw new MeshError(
+        'Protocol',
+        "the frame is malformed, or has an attribute that the cluster's machine version lacks",
+      )
     const last = sequence + count - 1
-    if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) {
-      this.#unconfirmed.add(sequence, count, onlyAcknowledges(view, 0) ? 'empty' : mayBeBatch ? 'atomic' : 'plain')
+    if (isPublishKind(frame[0]) && sequence > this.#lastSequence) {
+      const form = publishHeader.isAtomic(view, 0) ? 'atomic' : 'plain'
+      this.#unconfirmed.add(sequence, count, onlyAcknowledges(view, 0) ? 'empty' : form)
     }
     this.#lastSequence = Math.max(this.#lastSequence, last)
-    this.#options.router.submitSequenced(session, last, frame)
+    this.#options.router.submitSequenced(session, last, forwarded)
   }
 
   #logFrameBytesMax(kind: number): number {
-    const takesLarge = kind === FrameKind.publish && this.#options.machineVersion() > FIRST_MACHINE_VERSION
+    const takesLarge = isPublishKind(kind) && this.#options.machineVersion() > FIRST_MACHINE_VERSION
     return takesLarge ? limits.frameBytesMax : limits.smallFrameBytesMax
   }
 

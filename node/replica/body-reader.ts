@@ -7,6 +7,7 @@ import type { Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
+import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { settleFailure } from '../../wire/frames/settle.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
 import {
@@ -186,7 +187,7 @@ export class MessageReader {
     const frame = StoredFrame.find(entry.data, view, positionFrame(position))
     if (frame === undefined) return undefined
     const number = positionMessage(position)
-    return logHeader.kind(view, frame.at) === FrameKind.publish
+    return isPublishKind(logHeader.kind(view, frame.at))
       ? frame.messages.error(number - TRANSACTION_ERRORS_AT)
       : settleFailure(entry.data, view, frame.at, number)
   }

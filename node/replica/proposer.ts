@@ -11,6 +11,7 @@
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
 import { onlyAcknowledges, readPublishFrame } from '../../wire/frames/publish.ts'
+import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { withoutValues } from '../../wire/frames/settle.ts'
 import { readKeyWrite } from '../../wire/model/stream.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
@@ -110,7 +111,7 @@ export class Proposer implements FrameInbox {
   gather(frame: Uint8Array): void {
     if (!this.#isLeading || this.#frames.bytes + frame.length > WAITING_BYTES_MAX) return
     const { clock, machine, space } = this.#options
-    const copyBytes = frame[0] === FrameKind.publish ? machine.streams.extraCopyBytes(frame) : 0
+    const copyBytes = isPublishKind(frame[0]) ? machine.streams.extraCopyBytes(frame) : 0
     const isShort = space.isShortFor(frame.length, copyBytes + this.#copies.bytesAbove(machine.appliedIndex))
     if (!isShort) this.#copies.add(frame, copyBytes)
     this.#frames.add(isShort ? withoutBodies(frame) : frame, clock.now())
@@ -199,7 +200,7 @@ export class Proposer implements FrameInbox {
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)
-  if (frame[0] !== FrameKind.publish || onlyAcknowledges(viewOf(frame), 0) || onlyDeletes(frame)) return frame
+  if (!isPublishKind(frame[0]) || onlyAcknowledges(viewOf(frame), 0) || onlyDeletes(frame)) return frame
   return refusePublishFrame(frame, 'DiskFull')
 }
 

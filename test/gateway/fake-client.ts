@@ -5,7 +5,12 @@
 
 import { Access } from '../../node/auth/access.ts'
 import { systemClock } from '../../node/base/clock.ts'
-import { ClientSession, type QueryHandler, type RequestHandler } from '../../node/gateway/client-session.ts'
+import {
+  ClientSession,
+  type QueryHandler,
+  type RequestHandler,
+  type SessionOptions,
+} from '../../node/gateway/client-session.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import type { Attachment } from '../../node/machine/index.ts'
@@ -69,7 +74,13 @@ export function sessionOn(
     queries,
     traffic = new Traffic(),
   }: { readonly requests?: Partial<RequestHandler>; readonly queries?: QueryHandler; readonly traffic?: Traffic } = {},
-  { session = 1, node = 'n1', bufferBytesMax = 1_000_000 }: Partial<Attachment> & { bufferBytesMax?: number } = {},
+  {
+    session = 1,
+    node = 'n1',
+    bufferBytesMax = 1_000_000,
+    machineVersion = () => MACHINE_VERSION,
+    router,
+  }: Partial<Attachment> & Partial<Pick<SessionOptions, 'bufferBytesMax' | 'machineVersion' | 'router'>> = {},
 ): ClientSession {
   const source = {
     entry: () => undefined,
@@ -85,19 +96,21 @@ export function sessionOn(
     clock: systemClock,
     group: 0,
     bufferBytesMax,
-    router: new Router({
-      own: node,
-      pendingBytesMax: 1_000_000,
-      proposer: { gather: () => {} },
-      mesh: { forward: () => {} },
-      node: { gateway: { throttle: () => {} } },
-    }),
+    router:
+      router ??
+      new Router({
+        own: node,
+        pendingBytesMax: 1_000_000,
+        proposer: { gather: () => {} },
+        mesh: { forward: () => {} },
+        node: { gateway: { throttle: () => {} } },
+      }),
     bodies: new BodyReader(source, fail),
     requests: { ...silentHandler, ...requests },
     queries: queries ?? silentHandler,
     traffic,
     logger: silentLogger,
-    machineVersion: () => MACHINE_VERSION,
+    machineVersion,
     bindings: new Machine(),
     clientFrameBytesMax: CLIENT_FRAME_BYTES_MAX,
   })

@@ -5,6 +5,7 @@ import { FrameKind, LOG_HEADER_BYTES, viewOf, writeLogHeader } from '../../wire/
 import { encode } from '../../wire/values/msgpack.ts'
 import { expectEqual } from '../support/equal.ts'
 import { fc, runs } from '../support/property.ts'
+import { damagedFrame } from './random/frame-forms.ts'
 import { applyOne, logAndUpgrades } from './random/restarts.ts'
 import { applyToBoth } from './support/beside-model.ts'
 import { encodeFrame, entryOf, type TestFrame } from './support/frames.ts'
@@ -63,6 +64,19 @@ describe('apply', () => {
         writeLogHeader(viewOf(frame), 0, { kind: anyKind as FrameKind, group, ...sender, ...header }, frame.length)
         frame.set(bytes, LOG_HEADER_BYTES)
         const effects = world.applyBytes(entryOf(world.timeMs, [frame]))
+        twin.apply(world.entries.length, 1, entryOf(world.timeMs, []))
+        if (isRejection(effects)) expect(world.machine.stateHash()).toBe(twin.stateHash())
+      }),
+      { numRuns: RUNS },
+    )
+  })
+
+  it('never throws on damaged batches, pipelines and extended headers; those that are rejected change nothing', () => {
+    fc.assert(
+      fc.property(damagedFrame, fc.constantFrom(4, 5, 6), (frameOf, version) => {
+        const { world, client, twin } = twins()
+        for (const machine of [world.machine, twin]) machine.raise(version)
+        const effects = world.applyBytes(entryOf(world.timeMs, [frameOf(client)]))
         twin.apply(world.entries.length, 1, entryOf(world.timeMs, []))
         if (isRejection(effects)) expect(world.machine.stateHash()).toBe(twin.stateHash())
       }),

@@ -1,18 +1,15 @@
 /**
- * The header of a batch frame, which carries one Kafka record batch: a publish frame whose messages are appended
- * atomically to one partition of a stream. The header occupies the section in which a transaction's frame lists its
- * acknowledgements (transaction-acks.ts). Batches exist since machine version 5.
+ * Batches: frames with the layout of a publish frame (publish.ts) that carry one Kafka record batch. Their messages are
+ * appended atomically to one partition of a stream. Batches exist since machine version 5. Their section is this header:
  *
- *     u32 BATCH_MARK | f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 1 if transactional
+ *     f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 1 if transactional
  *
  * All messages have the same topic, which is also the name of the stream. Of their attributes, only the key, the
  * priority and the deletion of a key count.
  */
 
-/** The first word of the header, in place of a count of acknowledgements. No transaction has this many. */
-const BATCH_MARK = 2 ** 30
 const FIELDS = 6
-export const BATCH_HEADER_BYTES = 4 + 8 * FIELDS
+export const BATCH_HEADER_BYTES = 8 * FIELDS
 
 /** The sequence numbers of producers wrap around at this number. */
 export const SEQUENCE_END = 2 ** 31
@@ -37,20 +34,16 @@ export function encodeBatchHeader({ partition, timestampMs, producer }: BatchHea
   const bytes = new Uint8Array(BATCH_HEADER_BYTES)
   const view = new DataView(bytes.buffer)
   const { id = -1, epoch = 0, sequence = 0, isTransactional = false } = producer ?? {}
-  view.setUint32(0, BATCH_MARK, true)
   for (const [i, value] of [partition, timestampMs ?? -1, id, epoch, sequence, Number(isTransactional)].entries()) {
-    view.setFloat64(4 + 8 * i, value, true)
+    view.setFloat64(8 * i, value, true)
   }
   return bytes
 }
 
-export function isBatchHeader(view: DataView, start: number): boolean {
-  return start + 4 <= view.byteLength && view.getUint32(start, true) === BATCH_MARK
-}
-
-/** Parses a header whose length was already validated. Returns undefined if one of its numbers is out of range. */
-export function readBatchHeader(view: DataView, start: number): BatchHeader | undefined {
-  const numbers = Array.from({ length: FIELDS }, (_, i) => view.getFloat64(start + 4 + 8 * i, true))
+/** Parses the section of a batch. Returns undefined if it has another length, or if one of its numbers is out of range. */
+export function readBatchHeader(view: DataView, start: number, end: number): BatchHeader | undefined {
+  if (end - start !== BATCH_HEADER_BYTES) return undefined
+  const numbers = Array.from({ length: FIELDS }, (_, i) => view.getFloat64(start + 8 * i, true))
   const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, isTransactional = 0] = numbers
   const isInRange = numbers.every((value) => Number.isSafeInteger(value) && value >= -1 && !Object.is(value, -0))
   if (!isInRange || Math.min(partition, epoch, sequence) < 0 || sequence >= SEQUENCE_END) return undefined

@@ -1,22 +1,20 @@
 /**
- * Publish frames: messages of one session with consecutive sequences.
+ * Publish frames: messages of one session with consecutive sequences. Batches (batch.ts) and pipelines (pipeline.ts)
+ * have the same layout under kinds of their own.
  *
- *     header | topics: (u16 length, UTF-8)*  | u16[count] topic of each message | u32[count] end of each message
- *            | attributes (wire/message/attributes.ts) | acknowledged deliveries (transaction-acks.ts) | messages
+ *     header (publish-header.ts) | topics: (u16 length, UTF-8)* | u16[count] topic of each message
+ *            | u32[count] end of each message | attributes (wire/message/attributes.ts) | section | messages
  *
- * A message that is sent directly to a queue has the queue as its topic (wire/model/destination.ts).
+ * A message that is sent directly to a queue has the queue as its topic (wire/model/destination.ts). Ends are offsets
+ * from the first byte of the first message. Only the two SDKs read the bytes of a message (wire/message/message.ts).
  *
- * The lower 21 bits of `tableBytes` in the header are the size of the topics. The other bits flag the attributes that
- * the messages have, and the highest one marks a transaction. Ends are offsets from the first byte of the first
- * message. Only the two SDKs read the bytes of a message (wire/message/message.ts).
- *
- * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty
- * topic, because its outcome needs a sequence. A batch (batch.ts) and a pipeline (pipeline.ts) have the same mark, and
- * their own sections in place of deliveries.
+ * Only an atomic frame has a section. In a batch and a pipeline, a u32 with the section's length comes before it. An
+ * atomic publish frame is a transaction, and its section has the deliveries that it settles (transaction-acks.ts). If
+ * it publishes nothing, it has one empty message with an empty topic, because its outcome needs a sequence.
  */
 
 import { releaseBuffer } from '../collections/buffer-pool.ts'
-import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
+import { FrameKind, type FrameStamp, LOG_HEADER_BYTES, logHeader, viewOf } from '../frame.ts'
 import { limits } from '../limits.ts'
 import {
   ATTRIBUTE_BITS,
@@ -27,9 +25,18 @@ import {
 } from '../message/attributes.ts'
 import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
-import { type BatchHeader, encodeBatchHeader, isBatchHeader, readBatchHeader } from './batch.ts'
+import { type BatchHeader, encodeBatchHeader, readBatchHeader } from './batch.ts'
 import type { HandlerError } from './error-table.ts'
-import { PIPELINE_HEADER_BYTES, pipelineEnd } from './pipeline.ts'
+import {
+  ATOMIC_BIT,
+  columns,
+  hasValidHeader,
+  headerBytesOf,
+  type PublishKind,
+  publishHeader,
+  ROW_BYTES,
+  writePublishHeader,
+} from './publish-header.ts'
 import {
   acksEnd,
   type DeliveryAck,
@@ -38,31 +45,15 @@ import {
   type ReadDeliveryAck,
   readAcks,
   rejectionError,
-  TRANSACTION_MARK,
 } from './transaction-acks.ts'
+import { markedSection, type Section } from './version-5.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
-/** The fixed columns of a frame, in their order, with the size of one value in bytes. */
-const columns = { topic: 2, end: 4 } as const
-const ROW_BYTES = columns.topic + columns.end
-
-/** The topics of a frame take fewer bytes than this. */
-const TABLE_BYTES_END = 2 ** 21
-/** `tableBytes` is below this in frames that have only attributes which this release knows. */
-const TABLE_BYTES_KNOWN = TABLE_BYTES_END * (ATTRIBUTE_BITS + 1)
+const SECTION_LENGTH_BYTES = 4
 /** The size of the topic table of a frame whose only topic is the empty one. */
 const EMPTY_TOPIC_BYTES = 2
-
-/** Offsets of the columns, and of what follows them: the attributes, or else the messages. */
-type Offsets = { readonly [column in keyof typeof columns | 'columnsEnd']: number }
-
-function offsetsOf(at: number, count: number, tableBytes: number): Offsets {
-  const topic = at + LOG_HEADER_BYTES + (tableBytes % TABLE_BYTES_END)
-  const end = topic + columns.topic * count
-  return { topic, end, columnsEnd: end + columns.end * count }
-}
 
 /** Batches messages into one frame. `finish` writes the header, since the sequence is known only then. */
 export class PublishFrameBuilder {
@@ -78,15 +69,21 @@ export class PublishFrameBuilder {
   /** Undefined while no message has attributes. */
   #attributes: AttributeWriter | undefined
   /** The encoded section of a transaction, a batch or a pipeline. Undefined for a plain publish frame. */
-  readonly #acks: Uint8Array | undefined
+  readonly #section: Uint8Array | undefined
+  readonly #kind: PublishKind = FrameKind.publish
 
   /**
    * `section` sets the kind of frame: a list of deliveries makes a transaction, a batch header makes a batch, and bytes
    * from `encodePipeline` make a pipeline.
    */
   constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array) {
-    if (section === undefined || section instanceof Uint8Array) this.#acks = section
-    else this.#acks = 'partition' in section ? encodeBatchHeader(section) : encodeAcks(section)
+    if (section instanceof Uint8Array) {
+      this.#kind = FrameKind.pipeline
+      this.#section = section
+    } else if (section !== undefined && 'partition' in section) {
+      this.#kind = FrameKind.batch
+      this.#section = encodeBatchHeader(section)
+    } else this.#section = section && encodeAcks(section)
   }
 
   get count(): number {
@@ -114,9 +111,10 @@ export class PublishFrameBuilder {
   }
 
   get #messagesAt(): number {
+    const header = headerBytesOf(this.#kind, this.#attributes?.bits ?? 0)
     const attributes = this.#attributes?.size(this.count) ?? 0
-    const acks = this.#acks?.length ?? 0
-    return LOG_HEADER_BYTES + this.#topicsSize + ROW_BYTES * this.count + attributes + acks
+    const section = (this.#kind === FrameKind.publish ? 0 : SECTION_LENGTH_BYTES) + (this.#section?.length ?? 0)
+    return header + this.#topicsSize + ROW_BYTES * this.count + attributes + section
   }
 
   /** Keeps `message` until `finish`, without copying it. */
@@ -153,53 +151,62 @@ export class PublishFrameBuilder {
   /**
    * Writes the frame and returns it. The caller may pass a buffer of `length` bytes as `frame`; it need not be zeroed.
    */
-  finish(
-    stamp: { group: number; session: number; epoch: number; sequence: number; seen: number },
-    frame: Uint8Array = new Uint8Array(this.length),
-  ): Uint8Array {
+  finish(stamp: FrameStamp, frame: Uint8Array = new Uint8Array(this.length)): Uint8Array {
     const count = this.count
-    const mark = this.#acks === undefined ? 0 : TRANSACTION_MARK
-    const tableBytes = mark + (this.#attributes?.bits ?? 0) * TABLE_BYTES_END + this.#topicsSize
-    const offsets = offsetsOf(0, count, tableBytes)
     const messages = this.#messagesAt
-    const length = this.length
+    const section = this.#section
     frame.fill(0, 0, messages)
     const view = viewOf(frame)
-    writeLogHeader(view, 0, { kind: FrameKind.publish, ...stamp, count, tableBytes }, length)
-    let at = LOG_HEADER_BYTES
+    const fields = {
+      kind: this.#kind,
+      count,
+      topicBytes: this.#topicsSize,
+      attributeBits: this.#attributes?.bits ?? 0,
+      isAtomic: section !== undefined,
+    }
+    let at = writePublishHeader(view, stamp, fields, this.length)
     for (const bytes of this.#topicBytes) {
       view.setUint16(at, bytes.length, true)
       frame.set(bytes, at + 2)
       at += 2 + bytes.length
     }
-    this.#attributes?.write(frame, view, offsets.columnsEnd, count)
-    if (this.#acks !== undefined) frame.set(this.#acks, messages - this.#acks.length)
+    const endColumn = at + columns.topic * count
+    this.#attributes?.write(frame, view, at + ROW_BYTES * count, count)
+    if (section !== undefined) {
+      const start = messages - section.length
+      if (this.#kind !== FrameKind.publish) view.setUint32(start - SECTION_LENGTH_BYTES, section.length, true)
+      frame.set(section, start)
+    }
     let end = 0
     for (let i = 0; i < count; i++) {
       const message = this.#messages[i]!
-      view.setUint16(offsets.topic + columns.topic * i, this.#topicOf[i]!, true)
+      view.setUint16(at + columns.topic * i, this.#topicOf[i]!, true)
       frame.set(message, messages + end)
       end += message.length
-      view.setUint32(offsets.end + columns.end * i, end, true)
+      view.setUint32(endColumn + columns.end * i, end, true)
     }
     return frame
   }
 }
 
-function attributesAt(bytes: Uint8Array, view: DataView, at: number, count: number, tableBytes: number) {
-  const bits = Math.floor((tableBytes % TRANSACTION_MARK) / TABLE_BYTES_END)
-  return bits === 0 ? undefined : new AttributeReader(bytes, view, at, count, bits)
+/** Locates the section at `at` of an atomic frame. In a malformed frame it may be out of bounds. Never throws. */
+function sectionOf(view: DataView, at: number, kind: number): Section {
+  if (kind !== FrameKind.batch && kind !== FrameKind.pipeline) {
+    return markedSection(view, at) ?? { kind: FrameKind.publish, start: at, end: acksEnd(view, at) }
+  }
+  const start = at + SECTION_LENGTH_BYTES
+  return { kind, start, end: start > view.byteLength ? start : start + view.getUint32(at, true) }
 }
 
-/** Whether a publish frame with a complete header is a transaction without messages, which needs no disk space. */
+/** Whether a frame with a complete header is a transaction or a pipeline without messages, which needs no disk space. */
 export function onlyAcknowledges(view: DataView, at: number): boolean {
-  return logHeader.count(view, at) === 1 && logHeader.tableBytes(view, at) === TRANSACTION_MARK + EMPTY_TOPIC_BYTES
+  return logHeader.count(view, at) === 1 && logHeader.tableBytes(view, at) === ATOMIC_BIT + EMPTY_TOPIC_BYTES
 }
 
 /**
- * A publish frame, read in place. The machine, the delivery of messages and the client read such frames only through
- * this class. Use `readPublishFrame` for a frame that may be malformed. Call the constructor only for a frame that the
- * machine has accepted.
+ * A publish frame, a batch or a pipeline, read in place. The machine, the delivery of messages and the client read such
+ * frames only through this class. Use `readPublishFrame` for a frame that may be malformed. Call the constructor only
+ * for a frame that the machine has accepted.
  */
 export class PublishFrame {
   /** Number of messages. */
@@ -211,8 +218,8 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** The offset of the section of a transaction, a batch or a pipeline. Undefined for a plain publish frame. */
-  readonly #acks: number | undefined
+  /** Undefined unless the frame is atomic. */
+  readonly #section: Section | undefined
   readonly #messages: number
   /** The topics that were decoded so far, from the start of the table. */
   readonly #topics: string[] = []
@@ -225,16 +232,26 @@ export class PublishFrame {
     this.#at = at
     this.#bytes = bytes
     this.#view = view
-    const tableBytes = logHeader.tableBytes(view, at)
-    const { topic, end, columnsEnd } = offsetsOf(at, this.count, tableBytes)
-    this.#topicColumn = topic
-    this.#endColumn = end
-    this.#columnsEnd = columnsEnd
-    this.#attributes = attributesAt(bytes, view, columnsEnd, this.count, tableBytes)
-    const attributesEnd = this.#attributes?.end ?? columnsEnd
-    this.#acks = tableBytes >= TRANSACTION_MARK ? attributesEnd : undefined
-    this.#messages = this.#acks === undefined ? attributesEnd : acksEnd(view, attributesEnd)
-    this.#topicAt = at + LOG_HEADER_BYTES
+    this.#topicAt = publishHeader.topicsAt(view, at)
+    this.#topicColumn = this.#topicAt + publishHeader.topicBytes(view, at)
+    this.#endColumn = this.#topicColumn + columns.topic * this.count
+    this.#columnsEnd = this.#endColumn + columns.end * this.count
+    const bits = publishHeader.attributeBits(view, at)
+    this.#attributes = bits === 0 ? undefined : new AttributeReader(bytes, view, this.#columnsEnd, this.count, bits)
+    const attributesEnd = this.#attributes?.end ?? this.#columnsEnd
+    const isAtomic = publishHeader.isAtomic(view, at)
+    this.#section = isAtomic ? sectionOf(view, attributesEnd, logHeader.kind(view, at)) : undefined
+    this.#messages = this.#section?.end ?? attributesEnd
+  }
+
+  /** The kind of the frame. It is `batch` or `pipeline` also if such a frame has the form of machine version 5. */
+  get kind(): PublishKind {
+    return this.#section?.kind ?? FrameKind.publish
+  }
+
+  /** The offset of a transaction's deliveries. Undefined if the frame is not a transaction. */
+  get #acks(): number | undefined {
+    return this.#section?.kind === FrameKind.publish ? this.#section.start : undefined
   }
 
   /** The session that sent the messages, or the schedule that published them. */
@@ -244,25 +261,17 @@ export class PublishFrame {
 
   /** The deliveries that the frame acknowledges. Undefined if the frame is not a transaction. */
   get acks(): ReadDeliveryAck[] | undefined {
-    return this.#acks === undefined || this.isBatch || this.isPipeline ? undefined : readAcks(this.#view, this.#acks)
-  }
-
-  get isPipeline(): boolean {
-    return this.#acks !== undefined && pipelineEnd(this.#view, this.#acks) !== undefined
+    return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)
   }
 
   /** The encoded Redis transactions of a pipeline. Use it only on a pipeline that was validated. */
   get pipeline(): Uint8Array {
-    return this.#bytes.subarray(this.#acks! + PIPELINE_HEADER_BYTES, this.#messages)
-  }
-
-  get isBatch(): boolean {
-    return this.#acks !== undefined && isBatchHeader(this.#view, this.#acks)
+    return this.#bytes.subarray(this.#section!.start, this.#messages)
   }
 
   /** Undefined unless the frame is a batch with a valid header. */
   get batch(): BatchHeader | undefined {
-    return this.isBatch ? readBatchHeader(this.#view, this.#acks!) : undefined
+    return this.kind === FrameKind.batch ? readBatchHeader(this.#view, this.#section!.start, this.#messages) : undefined
   }
 
   /** Whether all messages have the same topic. Use it only on a frame that was validated. */
@@ -454,16 +463,10 @@ export function readPublishFrame(
   isFirstVersion = false,
   ttlMsMax: number = limits.ttlMsMax,
 ): PublishFrame | undefined {
-  if (length < LOG_HEADER_BYTES || at + length > bytes.length) return undefined
-  if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
-  const tableBytes = logHeader.tableBytes(view, at)
-  if (tableBytes >= TABLE_BYTES_END && (isFirstVersion || tableBytes % TRANSACTION_MARK >= TABLE_BYTES_KNOWN)) {
-    return undefined
-  }
+  if (!hasValidHeader(view, at, length) || publishHeader.attributeBits(view, at) > ATTRIBUTE_BITS) return undefined
+  if (isFirstVersion && logHeader.tableBytes(view, at) !== publishHeader.topicBytes(view, at)) return undefined
   const frame = new PublishFrame(bytes, view, at)
-  const isLong = frame.count > limits.frameMessagesMax
-  if (frame.count === 0 || frame.count > limits.batchMessagesMax || (isLong && !frame.isBatch && !frame.isPipeline))
-    return undefined
+  if (frame.kind === FrameKind.publish && frame.count > limits.frameMessagesMax) return undefined
   const isValid = isFirstVersion
     ? frame.isValid(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
     : frame.isValid(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)

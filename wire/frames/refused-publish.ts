@@ -5,8 +5,8 @@
  *
  *     header | u8 code
  *
- * The header is that of the publish frame, except for kind, length and `tableBytes`, which only marks a transaction.
- * Only a leader creates such frames.
+ * The header is that of the publish frame, except for kind, version, length and `tableBytes`, which only says whether the
+ * frame was atomic. Only a leader creates such frames.
  */
 import {
   FrameKind,
@@ -14,11 +14,12 @@ import {
   LOG_HEADER_BYTES,
   type LogHeader,
   logHeader,
+  readFrameStamp,
   viewOf,
   writeLogHeader,
 } from '../frame.ts'
 import { limits } from '../limits.ts'
-import { TRANSACTION_MARK } from './transaction-acks.ts'
+import { ATOMIC_BIT, publishHeader } from './publish-header.ts'
 
 const FRAME_BYTES = LOG_HEADER_BYTES + 1
 
@@ -34,13 +35,9 @@ export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode):
   const view = viewOf(frame)
   const header: LogHeader = {
     kind: FrameKind.refusedPublish,
-    group: logHeader.group(view, 0),
-    session: logHeader.session(view, 0),
-    epoch: logHeader.epoch(view, 0),
-    sequence: logHeader.sequence(view, 0),
-    seen: logHeader.seen(view, 0),
+    ...readFrameStamp(view, 0),
     count: logHeader.count(view, 0),
-    tableBytes: logHeader.tableBytes(view, 0) >= TRANSACTION_MARK ? TRANSACTION_MARK : 0,
+    tableBytes: publishHeader.isAtomic(view, 0) ? ATOMIC_BIT : 0,
   }
   const refused = new Uint8Array(FRAME_BYTES)
   writeLogHeader(viewOf(refused), 0, header, FRAME_BYTES)
@@ -71,7 +68,7 @@ export function readRefusedPublishFrame(
   const count = logHeader.count(view, at)
   const code = codes.get(view.getUint8(at + LOG_HEADER_BYTES))
   const tableBytes = logHeader.tableBytes(view, at)
-  const isTransaction = tableBytes === TRANSACTION_MARK && !isFirstVersion
+  const isTransaction = tableBytes === ATOMIC_BIT && !isFirstVersion
   const countMax = isTransaction && hasBatches ? limits.batchMessagesMax : limits.frameMessagesMax
   if (code === undefined || count === 0 || count > countMax) return undefined
   return tableBytes === 0 || isTransaction ? { count, code, isTransaction } : undefined

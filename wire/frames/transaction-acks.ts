@@ -8,9 +8,7 @@
  * is possible since machine version 5. An outcome is 0 for an acknowledgement, and else 1 plus the number of the error
  * (error-table.ts).
  */
-import { BATCH_HEADER_BYTES, isBatchHeader } from './batch.ts'
 import { ErrorTable, type HandlerError, readError } from './error-table.ts'
-import { pipelineEnd } from './pipeline.ts'
 
 export interface DeliveryAck {
   /** The consumer's incarnation: the number that the cluster gave it. */
@@ -25,8 +23,6 @@ export interface ReadDeliveryAck extends Omit<DeliveryAck, 'rejected'> {
   readonly rejected?: number
 }
 
-/** The bit of `tableBytes` that marks a transaction. */
-export const TRANSACTION_MARK = 2 ** 31
 /** The bit of `count` that flags rejections. */
 const REJECTS_MARK = 2 ** 31
 
@@ -76,8 +72,7 @@ function errorsOffset(view: DataView, start: number): number {
 /** Returns the offset after the section at `start`. In a malformed frame it may be out of bounds. Never throws. */
 export function acksEnd(view: DataView, start: number): number {
   if (start + WORD_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
-  if (isBatchHeader(view, start)) return start + BATCH_HEADER_BYTES
-  if (!hasRejects(view, start)) return pipelineEnd(view, start) ?? start + acksSize(countOf(view, start))
+  if (!hasRejects(view, start)) return start + acksSize(countOf(view, start))
   const errorsAt = errorsOffset(view, start)
   return errorsAt > view.byteLength ? errorsAt : errorsAt + view.getUint32(errorsAt - WORD_BYTES, true)
 }

@@ -9,6 +9,7 @@
  * Otherwise it has the value plus 1, or the number of the string, from 1 on.
  */
 import { limits } from '../limits.ts'
+import { MACHINE_VERSION } from '../machine-version.ts'
 import {
   afterByteOrderMark,
   checkText,
@@ -56,20 +57,25 @@ interface AttributeType {
   /** The maximum number of bytes of a string, or the highest value of a number. */
   readonly max: number
   readonly isText?: true
+  /** The first machine version that has the attribute. */
+  readonly machineVersion: number
 }
 
-/** The order gives the bits in the header of frames, so new attributes go to the end. */
+/**
+ * The order gives the bits in the header of frames, so new attributes go to the end. A header has room for 32
+ * (wire/frames/publish-header.ts).
+ */
 const types: Readonly<Record<AttributeName, AttributeType>> = {
-  ttlMs: { max: limits.ttlMsMax },
-  delayMs: { max: limits.ageMsMax },
-  deliverAtMs: { max: Number.MAX_SAFE_INTEGER - 1 },
-  priority: { max: limits.priorityMax },
-  requireQueue: { max: 1 },
-  key: { max: limits.nameBytesMax, isText: true },
-  dedupId: { max: limits.nameBytesMax, isText: true },
-  dedupMs: { max: limits.dedupMsMax },
-  stream: { max: limits.nameBytesMax, isText: true },
-  keyWrite: { max: Number.MAX_SAFE_INTEGER - 1 },
+  ttlMs: { max: limits.ttlMsMax, machineVersion: 4 },
+  delayMs: { max: limits.ageMsMax, machineVersion: 4 },
+  deliverAtMs: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 4 },
+  priority: { max: limits.priorityMax, machineVersion: 4 },
+  requireQueue: { max: 1, machineVersion: 4 },
+  key: { max: limits.nameBytesMax, isText: true, machineVersion: 4 },
+  dedupId: { max: limits.nameBytesMax, isText: true, machineVersion: 4 },
+  dedupMs: { max: limits.dedupMsMax, machineVersion: 4 },
+  stream: { max: limits.nameBytesMax, isText: true, machineVersion: 5 },
+  keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -79,6 +85,15 @@ const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<A
 
 /** All bits that stand for an attribute. */
 export const ATTRIBUTE_BITS = 2 ** names.length - 1
+
+const bitsByVersion = Array.from({ length: MACHINE_VERSION + 1 }, (_, version) => {
+  return 2 ** names.filter((name) => types[name].machineVersion <= version).length - 1
+})
+
+/** The bits of the attributes that a machine version has. A frame with a higher number has an unknown attribute. */
+export function attributeBitsIn(machineVersion: number): number {
+  return bitsByVersion[machineVersion]!
+}
 
 /** The index of each attribute in `types`, which is also its bit in the header of a frame. */
 const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as Record<AttributeName, number>

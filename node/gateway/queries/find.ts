@@ -4,6 +4,7 @@
  */
 import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
+import { isPublishKind } from '../../../wire/frames/publish-header.ts'
 import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { allDeaths } from '../../../wire/message/dead-letter-history.ts'
@@ -163,7 +164,7 @@ export function has({ first, count }: SentFrame, sequence: number): boolean {
   return sequence >= first && sequence < first + count
 }
 
-const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.fire]
+const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.batch, FrameKind.pipeline, FrameKind.fire]
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.feed]
 
 /** Returns the frames with messages of these sessions or schedules. */
@@ -177,7 +178,7 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
     if (!kinds.includes(kind) || !sessions.has(session)) continue
     const first = logHeader.sequence(view, at)
     // A leader proposes a schedule's run only after it has applied the previous one.
-    const seen = kind === FrameKind.publish ? logHeader.seen(view, at) : first - 1
+    const seen = isPublishKind(kind) ? logHeader.seen(view, at) : first - 1
     frames.push({
       session,
       seen,

@@ -1,5 +1,6 @@
 /** Passes each frame of an entry to the code that applies its kind. */
 import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../../wire/frame.ts'
+import { publishHeader } from '../../../wire/frames/publish-header.ts'
 import type { EntryReader } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { rejectFrame } from '../state/outcomes.ts'
@@ -17,7 +18,10 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
   const at = entry.start(context.frame)
   const length = entry.end(context.frame) - at
   const kind = logHeader.kind(view, at)
-  const isOurs = logHeader.group(view, at) === group && logHeader.version(view, at) === LOG_FRAME_VERSION
+  // Batches and pipelines always have an extended header, and publish frames may have one.
+  const isExtended = context.state.rules.hasExtendedFrames && publishHeader.isExtended(view, at)
+  const isOurs =
+    logHeader.group(view, at) === group && (logHeader.version(view, at) === LOG_FRAME_VERSION || isExtended)
   if (kind === FrameKind.node) {
     if (isOurs) applyNodeCommand(context, data, view, at, length)
     return
@@ -35,7 +39,7 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
     return
   }
   if (!isOurs) rejectFrame(context, to, logHeader.sequence(view, at), 'a frame of another group or version')
-  else if (kind === FrameKind.publish) applyPublish(context, session, to, data, view, at, length)
+  else if (kind === FrameKind.publish || isExtended) applyPublish(context, session, to, data, view, at, length)
   else if (kind === FrameKind.refusedPublish) applyRefusedPublish(context, session, to, view, at, length)
   else if (kind === FrameKind.settle) applySettle(context, session, to, view, at, length)
   else if (kind === FrameKind.control) applyControl(context, session, to, data, view, at, length)

@@ -4,9 +4,11 @@
  * messages are not applied. Their sender sees a gap, and sends them again.
  */
 
-import { logHeader } from '../../../wire/frame.ts'
+import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
+import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
+import { attributeBitsIn } from '../../../wire/message/attributes.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import {
@@ -62,14 +64,18 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = !context.state.rules.hasAttributes
-  const read = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(context.state.rules))
-  const frame = read && isKnown(context.state.rules, read) ? read : undefined
-  if (!context.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
-  if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
+  const { rules, machineVersion } = context.state
+  if (hasValidHeader(view, at, length) && publishHeader.attributeBits(view, at) > attributeBitsIn(machineVersion)) {
+    rejectUnknownAttribute(context, session, to, view, at)
+    return
+  }
+  const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
+  const frame = read && isKnown(rules, read) ? read : undefined
+  if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
+  if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   processFrame(context, session, to, view, at, frame?.count, (from) => {
-    if (frame!.isBatch) return applyProduce(context, session, to, frame!, from)
-    if (frame!.isPipeline) return applyPipeline(context, session, to, frame!, from)
+    if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
+    if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
@@ -82,9 +88,27 @@ export function applyPublish(
  * like one that cannot be decoded.
  */
 function isKnown(rules: Rules, frame: PublishFrame): boolean {
-  return (
-    (rules.rejectsInTransactions || !frame.hasRejects) &&
-    (rules.hasStreams || !(frame.hasAppends || frame.isBatch || frame.isPipeline))
+  return (rules.rejectsInTransactions || !frame.hasRejects) && (rules.hasStreams || frame.kind === FrameKind.publish)
+}
+
+/**
+ * Rejects all messages of a frame that has an attribute of a later machine version. Only the header is read, since the
+ * size of an unknown attribute is unknown. The sequences are used up, so the sender's session continues. Before the
+ * extended header existed, such a frame counted as one that cannot be decoded.
+ */
+function rejectUnknownAttribute(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  view: DataView,
+  at: number,
+): void {
+  const count = logHeader.count(view, at)
+  const number = 31 - Math.clz32(publishHeader.attributeBits(view, at))
+  const message = `the frame has the message attribute ${number}, which machine version ${context.state.machineVersion} does not know`
+  const rejectAll = publishHeader.isAtomic(view, at) ? rejectTransaction : reject
+  processFrame(context, session, to, view, at, context.state.rules.hasExtendedFrames ? count : undefined, (from) =>
+    rejectAll(context, session, to, from, count, { code: 'Unsupported', message }),
   )
 }
 

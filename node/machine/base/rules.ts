@@ -139,6 +139,11 @@ const firstVersions = {
   /** The cluster may have streams, and a message may name one. */
   hasStreams: 5,
   /**
+   * Batches and pipelines have frame kinds of their own, and frames with messages may have an extended header, which has
+   * room for further attributes.
+   */
+  hasExtendedFrames: 6,
+  /**
    * A partition records the offsets of markers and aborted messages, and lag and lengths count only confirmed messages. The purge
    * of a group, and a Redis group that starts at the end, stop at an open transaction.
    */

@@ -6,8 +6,9 @@
  * A compacted entry must never be applied: it lacks commands, and is not part of the log.
  */
 
-import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
+import { FrameKind, logHeader, readFrameStamp, viewOf } from '../../../wire/frame.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { isPublishKind } from '../../../wire/frames/publish-header.ts'
 import { settleReports, withReports } from '../../../wire/frames/settle.ts'
 import { holdsRun, type Range, type Ranges } from '../base/ranges.ts'
 import {
@@ -37,7 +38,7 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
       frames.push(withNumbers(withNeededReports(bytes, runs), [number]))
       continue
     }
-    if (logHeader.kind(view, at) !== FrameKind.publish || needsErrors(frame, runs)) {
+    if (!isPublishKind(logHeader.kind(view, at)) || needsErrors(frame, runs)) {
       frames.push(withNumbers(bytes, [number]))
       continue
     }
@@ -97,13 +98,7 @@ function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]):
     const row = frame.rowOf(number)!
     builder.add(messages.topic(messages.topicNumber(row)), messages.message(row), messages.attributesOf(row))
   }
-  return builder.finish({
-    group: logHeader.group(view, at),
-    session: logHeader.session(view, at),
-    epoch: logHeader.epoch(view, at),
-    sequence: logHeader.sequence(view, at),
-    seen: logHeader.seen(view, at),
-  })
+  return builder.finish(readFrameStamp(view, at))
 }
 
 function withNumbers(frame: Uint8Array, numbers: readonly number[]): Uint8Array {

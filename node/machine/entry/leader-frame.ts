@@ -7,19 +7,17 @@
  * So the messages are read, and have ids, like any others. The header and the trailer say on which state the leader has
  * built the frame, and it takes effect only if the state is still the same.
  */
-import { type FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
+import { type FrameKind, type FrameStamp, LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrame, type PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { publishHeader } from '../../../wire/frames/publish-header.ts'
 import { limits } from '../../../wire/limits.ts'
-import { ATTRIBUTE_BITS } from '../../../wire/message/attributes.ts'
 import { DESTINATION_BYTES_MAX } from '../../../wire/model/destination.ts'
 
 const NUMBER_BYTES = 8
-/** The lower 21 bits of `tableBytes` are the size of the topics, and the next ones flag attributes. */
-const TABLE_BYTES_END = 2 ** 21 * (ATTRIBUTE_BITS + 1)
 
 export function encodeLeaderFrame(
   kind: FrameKind,
-  stamp: Parameters<PublishFrameBuilder['finish']>[0],
+  stamp: FrameStamp,
   messages: PublishFrameBuilder,
   trailer: readonly number[],
 ): Uint8Array {
@@ -47,7 +45,7 @@ export function readLeaderFrame(
 ): LeaderFrame | undefined {
   const end = at + logHeader.length(view, at) - NUMBER_BYTES * trailerLength
   const count = logHeader.count(view, at)
-  const isKnown = count <= countMax && logHeader.tableBytes(view, at) < TABLE_BYTES_END
+  const isKnown = count <= countMax && !publishHeader.isAtomic(view, at)
   if (end < at + LOG_HEADER_BYTES || !isKnown) return undefined
   const published = count === 0 ? undefined : new PublishFrame(bytes, view, at)
   if (published?.isValid(end, DESTINATION_BYTES_MAX, limits.messageBytesMax, limits.ttlMsMax) === false)

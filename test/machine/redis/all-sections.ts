@@ -5,7 +5,7 @@ import type { Operation } from '../../../wire/redis/operations.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
-import { encodeFrame, entryOf } from '../support/frames.ts'
+import { encodeFrameFor, entryOf } from '../support/frames.ts'
 import { pipelineFrame } from './client.ts'
 
 export const REDIS_SECTIONS = [
@@ -34,7 +34,7 @@ export function withRedis({ chunks }: Restart): Restart {
     1,
     entryOf(
       machine.timeMs,
-      frames.map((frame) => encodeFrame(frame)),
+      frames.map((frame) => encodeFrameFor(machine.version, index, frame)),
     ),
   )
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))

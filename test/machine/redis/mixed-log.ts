@@ -16,7 +16,7 @@ import { brokenInvariants } from '../invariants/invariants.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type LogEntry, randomOf } from '../random/log.ts'
 import { type Applied, entriesOf } from '../support/beside-model.ts'
-import { encodeFrame } from '../support/frames.ts'
+import { encodeFrameFor } from '../support/frames.ts'
 import { pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
 
 /** Adds pipelines at the ends of the log's entries, so that its ids stay the same. They use its queues, streams and topics. */
@@ -42,7 +42,9 @@ export function withRandomPipelines(log: readonly LogEntry[]): Applied {
     if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
     const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
     frames.push(
-      encodeFrame(
+      encodeFrameFor(
+        machine.version,
+        entries.length,
         known?.attachment === undefined ? opening(entries.length + 1) : pipelineFrame(sender, transactions, 900),
       ),
     )

@@ -14,7 +14,7 @@ import { brokenInvariants } from '../invariants/invariants.ts'
 import { Chooser } from '../random/draws.ts'
 import { randomLog, randomOf } from '../random/log.ts'
 import { applyWithRestarts } from '../random/restarts.ts'
-import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
+import { encodeFrameFor, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
 import { World } from '../support/world.ts'
 import { REDIS_SECTIONS } from './all-sections.ts'
@@ -168,7 +168,7 @@ it('No damaged byte of a pipeline makes the machine throw, or breaks an invarian
       const { pipeline } = frame
       if (random.chance(0.5))
         pipeline![random.below(pipeline!.length)] = random.oneOf(0, 1, 9, 0x39, 0x7f, 0xc0, 0xc3, 0xff)
-      const effects = world.applyBytes(entryOf(world.timeMs++, [encodeFrame(frame)]))
+      const effects = world.applyBytes(entryOf(world.timeMs++, [encodeFrameFor(machine.version, step, frame)]))
       expectEqual(machine.inspect(brokenInvariants), [])
       client.learn(effects)
       client.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])

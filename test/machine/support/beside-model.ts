@@ -22,7 +22,7 @@ import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { compareBindings } from './bindings.ts'
 import { compareConsumerGroups } from './consumer-groups.ts'
-import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
+import { encodeFrameFor, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { compareFeedable, compareGroups, followUnmatched } from './groups.ts'
 import { compareListings, handleIn } from './listings.ts'
 import { compareResults } from './results.ts'
@@ -153,7 +153,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
           isBusy = nextDueMs() <= timeMs
         }
         sent.push(send(model, part))
-        frames.push(encodeFrame(part))
+        frames.push(encodeFrameFor(machine.version, sent.length, part))
         if (isAlone) {
           end()
           begin()

@@ -3,13 +3,16 @@
 import { encodeFeedFrame, type FedMessages, type Feed } from '../../../node/machine/entry/feed-frame.ts'
 import { encodeFireFrame, type FiredMessage, type Firing } from '../../../node/machine/entry/fire-frame.ts'
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
+import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
 import type { BatchHeader } from '../../../wire/frames/batch.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
 import type { HandlerError } from '../../../wire/frames/error-table.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { publishHeader } from '../../../wire/frames/publish-header.ts'
 import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { encodeSettleFrame, type SettleItem } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { toVersion5 } from '../../../wire/frames/version-5.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeProperties } from '../../../wire/message/message.ts'
 import { encodeBytes } from '../../../wire/message/raw-message.ts'
@@ -123,6 +126,34 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
     case 'settle':
       return encodeSettleFrame({ group, session, epoch, tag: frame.tag, seen }, frame.items)
   }
+}
+
+/**
+ * Encodes a frame in one of the forms that may reach a machine of this version. Before version 6 that is the old form,
+ * to which the gateway converts. From then on one `draw` in three gives the rarer form: the old one for a batch or a
+ * pipeline, and an extended header for other frames with messages.
+ */
+export function encodeFrameFor(version: number, draw: number, frame: TestFrame): Uint8Array {
+  const bytes = encodeFrame(frame)
+  const isExtended = publishHeader.isExtended(viewOf(bytes), 0)
+  if (version >= 6 && draw % 3 > 0) return bytes
+  if (isExtended) return toVersion5(bytes) ?? bytes
+  return version >= 6 && frame.kind === 'publish' ? withExtendedHeader(bytes) : bytes
+}
+
+/** Returns a frame with messages as a later release would write it if it had the attributes with the bits `moreBits`. */
+export function withExtendedHeader(frame: Uint8Array, moreBits = 0): Uint8Array {
+  const view = viewOf(frame)
+  const rest = frame.subarray(publishHeader.topicsAt(view, 0))
+  const extended = new Uint8Array(LOG_HEADER_BYTES + 4 + rest.length)
+  extended.set(frame.subarray(0, LOG_HEADER_BYTES))
+  extended.set(rest, LOG_HEADER_BYTES + 4)
+  const to = viewOf(extended)
+  to.setUint8(1, 2)
+  to.setUint32(4, extended.length, true)
+  to.setUint32(44, view.getUint32(44, true) & 0x801f_ffff, true)
+  to.setUint32(LOG_HEADER_BYTES, publishHeader.attributeBits(view, 0) + moreBits, true)
+  return extended
 }
 
 /** The wall clock of the tests runs a fixed time ahead of the machine's. */

@@ -3,7 +3,7 @@ import { type Effect, Machine, type NodeCommand } from '../../../node/machine/in
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
-import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
+import { encodeFrameFor, entryOf, type TestFrame } from './frames.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>
 type PublishFrame = Extract<TestFrame, { kind: 'publish' }>
@@ -35,7 +35,7 @@ export class World {
     return this.applyBytes(
       entryOf(
         this.timeMs,
-        frames.map((frame) => encodeFrame(frame)),
+        frames.map((frame) => encodeFrameFor(this.machine.version, this.entries.length, frame)),
         this.clockMs,
       ),
     )

@@ -51,4 +51,14 @@ export const mutations: readonly Mutation[] = [
     'under machine version 5, the state is that of release 0.3.0',
     ruleFrom(5, 'countsConfirmedMessages'),
   ),
+  mutate(
+    'write batches and pipelines under their own kinds before the raise',
+    'under machine version 5, release 0.3.0 can apply every frame',
+    ruleFrom(5, 'hasExtendedFrames'),
+  ),
+  mutate('apply no frame with an extended header', 'from the raise on, batches and pipelines have their own kinds', [
+    'node/machine/apply/frame.ts',
+    'context.state.rules.hasExtendedFrames && publishHeader.isExtended(view, at)',
+    'false',
+  ]),
 ]

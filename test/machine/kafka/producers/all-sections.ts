@@ -4,7 +4,7 @@ import { generateId } from '../../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { type Restart, restart } from '../../random/restarts.ts'
 import { bytesOf } from '../../support/checkpoints.ts'
-import { encodeFrame, entryOf, type TestFrame } from '../../support/frames.ts'
+import { encodeFrameFor, entryOf, type TestFrame } from '../../support/frames.ts'
 import { BOOT, opening } from './client.ts'
 
 export const PRODUCER_SECTIONS = [
@@ -37,7 +37,7 @@ export function withProducers({ chunks }: Restart): Restart {
     { kind: 'publish', ...sender, sequence: 1 + commands.length, topics: [stream], batch },
     { kind: 'node', command: { type: 'advertise', protocol: 'kafka', address: 'h:1', ...BOOT } },
   ]
-  const encoded = frames.map((frame) => encodeFrame(frame))
+  const encoded = frames.map((frame) => encodeFrameFor(machine.version, index, frame))
   machine.apply(index, 1, entryOf(machine.timeMs, encoded))
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read

@@ -16,7 +16,7 @@ import { expectEqual } from '../../../support/equal.ts'
 import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
-import { encodeFrame, type TestFrame } from '../../support/frames.ts'
+import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
 import { OPENING, ProducerClient } from './client.ts'
 
 /**
@@ -32,7 +32,8 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
     const view = viewOf(entry)
     const length = keepsFrames ? frameCount(view) : 0
     const frames = Array.from({ length }, (_, i) => entry.subarray(frameStart(view, i), frameEnd(view, i)))
-    entries.push(encodeEntry(readStamp(view), [...frames, ...more.map((frame) => encodeFrame(frame))]))
+    frames.push(...more.map((frame, i) => encodeFrameFor(machine.version, entries.length + i, frame)))
+    entries.push(encodeEntry(readStamp(view), frames))
     effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
     expectEqual(machine.inspect(brokenInvariants), [])
   }

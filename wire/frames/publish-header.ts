@@ -1,0 +1,99 @@
+/**
+ * The fields that the header of a log frame has in the three kinds of frames with messages: publish frames, batches and
+ * pipelines (publish.ts).
+ *
+ *     tableBytes: bits 0 to 20: bytes of the topics | bits 21 to 30: attribute bits | bit 31: the frame is atomic
+ *
+ * Ten attribute bits are all that `tableBytes` can hold, and all of them are in use. So since machine version 6 a frame
+ * may have an *extended header*: its version is 2, bits 21 to 30 are 0, and a u32 with the attribute bits follows the
+ * header. Batches and pipelines are always written in this way. A publish frame is only if it has an attribute whose bit
+ * does not fit into `tableBytes`, so other messages do not pay for new attributes, and older nodes can read them.
+ */
+import { FrameKind, type FrameStamp, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, writeLogHeader } from '../frame.ts'
+import { limits } from '../limits.ts'
+
+export type PublishKind = typeof FrameKind.publish | typeof FrameKind.batch | typeof FrameKind.pipeline
+
+/** The version of log frames that have an extended header. */
+export const EXTENDED_FRAME_VERSION = 2
+/** The bit of `tableBytes` that marks a transaction, a batch or a pipeline. Such a frame has a section before its messages. */
+export const ATOMIC_BIT = 2 ** 31
+
+const EXTENDED_HEADER_BYTES = LOG_HEADER_BYTES + 4
+/** The topics of a frame take fewer bytes than this. */
+const TOPIC_BYTES_END = 2 ** 21
+/** The attribute bits fit into `tableBytes` if they are below this. */
+const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
+
+/** The fixed columns of a frame, which follow the topics in this order, with the size of one value in bytes. */
+export const columns = { topic: 2, end: 4 } as const
+export const ROW_BYTES = columns.topic + columns.end
+
+interface PublishFields {
+  readonly kind: PublishKind
+  readonly count: number
+  readonly topicBytes: number
+  readonly attributeBits: number
+  readonly isAtomic: boolean
+}
+
+export function isPublishKind(kind: number | undefined): kind is PublishKind {
+  return kind === FrameKind.publish || kind === FrameKind.batch || kind === FrameKind.pipeline
+}
+
+/** The size of the header that `writePublishHeader` writes. */
+export function headerBytesOf(kind: PublishKind, attributeBits: number): number {
+  return kind === FrameKind.publish && attributeBits < INLINE_BITS_END ? LOG_HEADER_BYTES : EXTENDED_HEADER_BYTES
+}
+
+/** Writes the header at the start of `view`, and returns its size. `length` is that of the whole frame. */
+export function writePublishHeader(view: DataView, stamp: FrameStamp, fields: PublishFields, length: number): number {
+  const { kind, count, topicBytes, attributeBits, isAtomic } = fields
+  const bytes = headerBytesOf(kind, attributeBits)
+  const inlineBits = bytes === LOG_HEADER_BYTES ? attributeBits : 0
+  const tableBytes = (isAtomic ? ATOMIC_BIT : 0) + inlineBits * TOPIC_BYTES_END + topicBytes
+  writeLogHeader(view, 0, { kind, ...stamp, count, tableBytes }, length)
+  if (bytes === EXTENDED_HEADER_BYTES) {
+    view.setUint8(1, EXTENDED_FRAME_VERSION)
+    view.setUint32(LOG_HEADER_BYTES, attributeBits, true)
+  }
+  return bytes
+}
+
+/** Readers for the fields, in addition to those of `logHeader`. They read in place. */
+export const publishHeader = {
+  isExtended: (view: DataView, at: number): boolean =>
+    logHeader.version(view, at) === EXTENDED_FRAME_VERSION && isPublishKind(logHeader.kind(view, at)),
+  isAtomic: (view: DataView, at: number): boolean => logHeader.tableBytes(view, at) >= ATOMIC_BIT,
+  /** The offset of the topics, which is the end of the header. */
+  topicsAt: (view: DataView, at: number): number =>
+    at + (publishHeader.isExtended(view, at) ? EXTENDED_HEADER_BYTES : LOG_HEADER_BYTES),
+  topicBytes: (view: DataView, at: number): number => logHeader.tableBytes(view, at) % TOPIC_BYTES_END,
+  attributeBits: (view: DataView, at: number): number =>
+    publishHeader.isExtended(view, at) ? view.getUint32(at + LOG_HEADER_BYTES, true) : inlineBitsOf(view, at),
+  /** The most messages that a frame with this header may have. A transaction's own limit is lower. */
+  countMax: (view: DataView, at: number): number =>
+    publishHeader.isAtomic(view, at) ? limits.batchMessagesMax : limits.frameMessagesMax,
+} as const
+
+function inlineBitsOf(view: DataView, at: number): number {
+  return Math.floor(logHeader.tableBytes(view, at) / TOPIC_BYTES_END) % INLINE_BITS_END
+}
+
+/**
+ * Whether the frame of `length` bytes at `at` has a complete header whose fields agree with each other. The attribute
+ * bits are not checked. Never throws.
+ */
+export function hasValidHeader(view: DataView, at: number, length: number): boolean {
+  if (length < LOG_HEADER_BYTES || at + length > view.byteLength || logHeader.length(view, at) !== length) return false
+  const count = logHeader.count(view, at)
+  if (count === 0 || count > publishHeader.countMax(view, at)) return false
+  const kind = logHeader.kind(view, at)
+  if (!publishHeader.isExtended(view, at)) {
+    return kind === FrameKind.publish && logHeader.version(view, at) === LOG_FRAME_VERSION
+  }
+  const mayBePlain = kind === FrameKind.publish
+  return (
+    length >= EXTENDED_HEADER_BYTES && inlineBitsOf(view, at) === 0 && (mayBePlain || publishHeader.isAtomic(view, at))
+  )
+}

@@ -1,0 +1,73 @@
+/**
+ * The form that batches and pipelines have in machine version 5, which has neither kinds for them nor extended headers.
+ * There they are transactions whose count of deliveries is a mark that no real count reaches:
+ *
+ *     batch:    u32 2^30     | the batch's header (batch.ts)
+ *     pipeline: u32 2^30 + 1 | u32 bytes of the rest | the pipeline's transactions (pipeline.ts)
+ *
+ * The rest of the code builds only the present form. The gateway converts each frame while version 5 or an earlier one
+ * is in force, since nodes of release 0.3.0 may have to apply it. All later versions still read the old form: it is in
+ * stored logs and backups, and a frame that was converted just before an upgrade may reach the log after it.
+ */
+import { FrameKind, LOG_HEADER_BYTES, logHeader, readFrameStamp, viewOf } from '../frame.ts'
+import { AttributeReader, attributeBitsIn } from '../message/attributes.ts'
+import { BATCH_HEADER_BYTES } from './batch.ts'
+import { hasValidHeader, type PublishKind, publishHeader, ROW_BYTES, writePublishHeader } from './publish-header.ts'
+
+const BATCH_MARK = 2 ** 30
+const PIPELINE_MARK = 2 ** 30 + 1
+const WORD_BYTES = 4
+
+/** What makes an atomic frame a transaction (of the kind `publish`), a batch or a pipeline, and the range of its bytes. */
+export interface Section {
+  readonly kind: PublishKind
+  readonly start: number
+  readonly end: number
+}
+
+/**
+ * Returns the batch or the pipeline that a transaction's section at `at` stands for, or undefined if the section has
+ * deliveries. In a malformed frame the range may be out of bounds. Never throws.
+ */
+export function markedSection(view: DataView, at: number): Section | undefined {
+  if (at + 2 * WORD_BYTES > view.byteLength) return undefined
+  const mark = view.getUint32(at, true)
+  const start = at + WORD_BYTES
+  if (mark === BATCH_MARK) return { kind: FrameKind.batch, start, end: start + BATCH_HEADER_BYTES }
+  if (mark !== PIPELINE_MARK) return undefined
+  return { kind: FrameKind.pipeline, start: start + WORD_BYTES, end: start + WORD_BYTES + view.getUint32(start, true) }
+}
+
+/**
+ * Returns a copy of a frame with an extended header in the form of version 5, which is never longer. Returns undefined
+ * if that version cannot express the frame, or if the section cannot be located. Never throws.
+ */
+export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
+  const view = viewOf(frame)
+  if (!hasValidHeader(view, 0, frame.length)) return undefined
+  const kind = logHeader.kind(view, 0)
+  const count = logHeader.count(view, 0)
+  const topicsAt = publishHeader.topicsAt(view, 0)
+  const topicBytes = publishHeader.topicBytes(view, 0)
+  const attributeBits = publishHeader.attributeBits(view, 0)
+  if (attributeBits > attributeBitsIn(5)) return undefined
+  const sectionAt = new AttributeReader(frame, view, topicsAt + topicBytes + ROW_BYTES * count, count, attributeBits)
+    .end
+  if (sectionAt + (kind === FrameKind.publish ? 0 : WORD_BYTES) > frame.length) return undefined
+  if (kind === FrameKind.batch && view.getUint32(sectionAt, true) !== BATCH_HEADER_BYTES) return undefined
+
+  // A batch's mark replaces the length of its section, and a pipeline's mark comes before that length.
+  const markAt = LOG_HEADER_BYTES + sectionAt - topicsAt
+  const restAt = markAt + (kind === FrameKind.pipeline ? WORD_BYTES : 0)
+  const converted = new Uint8Array(restAt + frame.length - sectionAt)
+  const convertedView = viewOf(converted)
+  converted.set(frame.subarray(topicsAt, sectionAt), LOG_HEADER_BYTES)
+  converted.set(frame.subarray(sectionAt), restAt)
+  if (kind !== FrameKind.publish) {
+    convertedView.setUint32(markAt, kind === FrameKind.batch ? BATCH_MARK : PIPELINE_MARK, true)
+  }
+  const isAtomic = publishHeader.isAtomic(view, 0)
+  const fields = { kind: FrameKind.publish, count, topicBytes, attributeBits, isAtomic }
+  writePublishHeader(convertedView, readFrameStamp(view, 0), fields, converted.length)
+  return converted
+}
