@@ -86,7 +86,7 @@ describe('the imports', () => {
       below.push(name)
       for (const place of [
         index,
-        ...layers.flatMap((layer) => layer.split('+')).map((layer) => `${folder}/${layer}`),
+        ...layers.map((layer) => `${folder}/${layer}`),
         ...Object.values(packages).flat(),
       ]) {
         expect(existsSync(path.join(import.meta.dirname, '..', place)), place).toBe(true)
@@ -168,7 +168,7 @@ describe('the documents', () => {
     }
     const versions = {
       'client protocol': versionIn('wire/frame.ts', 'PROTOCOL_VERSION'),
-      'log frames': versionIn('wire/frame.ts', 'LOG_FRAME_VERSION'),
+      'log frames': versionIn('wire/frames/publish-header.ts', 'EXTENDED_FRAME_VERSION'),
       'log entries': versionIn('node/machine/entry/entry.ts', 'ENTRY_VERSION'),
       'cut entries': String(CompactFormat.numbered),
       'membership entries': versionIn('raft/base/membership.ts', 'FORMAT_VERSION'),
