@@ -27,7 +27,7 @@ import process from 'node:process'
 /** Program → Debian package. */
 const programs = {
   'amqp-publish': 'amqp-tools',
-  chromium: 'chromium',
+  'chromium-headless-shell': 'chromium-headless-shell',
   faketime: 'faketime',
   fish: 'fish',
   promtool: 'prometheus',

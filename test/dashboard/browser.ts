@@ -5,8 +5,9 @@
 import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, expect } from 'vitest'
+import { type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { expect, onTestFinished } from 'vitest'
+import { perFile } from '../support/per-file.ts'
 
 const quiet = [
   ...['--disable-gpu', '--disable-quic', '--no-first-run'],
@@ -15,27 +16,24 @@ const quiet = [
 /** Longer than a page needs on a busy machine, milliseconds. */
 const TIMEOUT_MS = 15_000
 
-let browser: Browser
-const problems: string[] = []
-
-beforeAll(async () => {
-  const isRoot = process.getuid?.() === 0
-  browser = await chromium.launch({
-    executablePath: programOnPath('chromium'),
-    args: isRoot ? [...quiet, '--no-sandbox'] : quiet,
-  })
-})
-
-afterEach(async () => {
-  for (const context of browser.contexts()) await context.close()
-  expect(problems.splice(0)).toEqual([])
-})
-
-afterAll(() => browser?.close())
+/** The headless shell renders pages as Chromium does, but builds no browser window for each of them. */
+const browser = perFile(
+  () =>
+    chromium.launch({
+      executablePath: programOnPath('chromium-headless-shell'),
+      args: process.getuid?.() === 0 ? [...quiet, '--no-sandbox'] : quiet,
+    }),
+  async (launched) => (await launched).close(),
+)
 
 /** Opens a page of the node's dashboard, such as `queues`, in a tab of its own. `url` is the node's address for clients. */
 export async function openDashboard(url: string, route = '', options: BrowserContextOptions = {}): Promise<Page> {
-  const context = await browser.newContext(options)
+  const context = await (await browser()).newContext(options)
+  const problems: string[] = []
+  onTestFinished(async () => {
+    await context.close()
+    expect(problems).toEqual([])
+  })
   const page = await context.newPage()
   const node = url.replace(/^ws/, 'http')
   page.setDefaultTimeout(TIMEOUT_MS)
