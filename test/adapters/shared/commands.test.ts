@@ -1,8 +1,10 @@
 /** The flags that `meshmq start` and `meshmq dev` get for an entry in the list, shown with the line adapter. */
 import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
-import { CliProcess } from '../../cli/run-cli.ts'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
+import { afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
+import { CliProcess, program } from '../../cli/run-cli.ts'
 import { freePortRow, realDiskFolder } from '../../support/place.ts'
 import { LineClient } from './line-client.ts'
 import { lineProgram } from './line-program.ts'
@@ -13,6 +15,22 @@ let port: number
 /** The line adapter's default port. */
 let defaultPort: number
 let running: CliProcess | undefined
+
+/** In the folder of the bundled command line, which finds the packages and is removed after the run. */
+const bundle = path.join(path.dirname(program), 'line/line-program.js')
+
+// A process that loads the sources needs several seconds of CPU time to start.
+beforeAll(async () => {
+  await build({
+    entryPoints: [path.join(import.meta.dirname, 'line-program.ts')],
+    outdir: path.dirname(bundle),
+    bundle: true,
+    splitting: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+  })
+})
 
 beforeEach(async () => {
   folder = realDiskFolder()
@@ -30,9 +48,9 @@ afterEach(async () => {
 /** `dev` starts its nodes from its own main file, so the program needs one. */
 function run(...args: readonly string[]): CliProcess {
   const main = path.join(folder, 'main.mjs')
-  const source = JSON.stringify(new URL('./line-program.ts', import.meta.url))
+  const source = JSON.stringify(pathToFileURL(bundle))
   writeFileSync(main, `import { lineProgram } from ${source}\nawait lineProgram(${defaultPort}).parseAsync()\n`)
-  running = new CliProcess(args, { NODE_OPTIONS: '--import tsx' }, main)
+  running = new CliProcess(args, {}, main)
   return running
 }
 
