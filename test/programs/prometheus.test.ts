@@ -36,35 +36,25 @@ async function startPrometheus(hosts: readonly string[]): Promise<string> {
   return `http://127.0.0.1:${port}`
 }
 
-/** Publishes, handles and fails messages until the function that is returned is called. */
-function keepBusy(client: Client): () => Promise<void> {
-  let isOver = false
-  const work = async () => {
-    const jobs = client.queue('jobs')
-    await jobs.declare({ maxAttempts: 2 })
-    await client.stream('events').declare({ retention: { count: 10 } })
-    while (!isOver) {
-      await Promise.all(['done', 'failed', 'rejected', 'waits'].map((body) => jobs.send(body)))
-      await client.stream('events').append('event', 1)
-      await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
-      for (const message of await jobs.receive({ max: 3 })) {
-        if (message.body === 'rejected') await message.reject()
-        else if (message.body === 'failed') await message.nack()
-        else await message.ack()
-      }
-    }
-  }
-  const working = work()
-  return () => {
-    isOver = true
-    return working
+/** Publishes, handles and fails some messages. */
+async function work(client: Client): Promise<void> {
+  const jobs = client.queue('jobs')
+  await Promise.all(['done', 'failed', 'rejected', 'waits'].map((body) => jobs.send(body)))
+  await client.stream('events').append('event', 1)
+  await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
+  for (const message of await jobs.receive({ max: 3 })) {
+    if (message.body === 'rejected') await message.reject()
+    else if (message.body === 'failed') await message.nack()
+    else await message.ack()
   }
 }
 
 it('every query of the dashboard has a result while a cluster is busy', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 2))
   const prometheus = await startPrometheus(mesh.urls.map((url) => new URL(url).host))
-  const stop = keepBusy(await mesh.clientOf())
+  const client = await mesh.clientOf()
+  await client.queue('jobs').declare({ maxAttempts: 2 })
+  await client.stream('events').declare({ retention: { count: 10 } })
   const hasAnswer = async (expr: string) => {
     const query = Object.entries(variables).reduce((text, [name, value]) => text.replaceAll(name, value), expr)
     const response = await fetch(`${prometheus}/api/v1/query?${new URLSearchParams({ query })}`)
@@ -76,10 +66,11 @@ it('every query of the dashboard has a result while a cluster is busy', async ()
   expect(queries.length).toBeGreaterThan(30)
   let unanswered = queries
   const check = async () => {
+    await work(client)
     const answered = await Promise.all(unanswered.map((each) => hasAnswer(each.slice(each.indexOf(': ') + 2))))
     unanswered = unanswered.filter((_, i) => !answered[i])
     expect(unanswered).toEqual([])
     return true
   }
-  await eventually(check, { withinMs: 60_000, what: 'all queries have results' }).finally(stop)
+  await eventually(check, { pollMs: 250, what: 'all queries have results' })
 }, 90_000)

@@ -9,12 +9,13 @@ import { metricOf } from '../../support/admin.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { NO_DELAY } from './rabbit.ts'
 import { header, type Introduction, RawClient } from './raw-client.ts'
 
 const listen = { amqp: { listen: '127.0.0.1:0' } }
 
 async function connect(url: string, options?: object): Promise<ChannelModel> {
-  const connection = await amqp.connect(url, options)
+  const connection = await amqp.connect(url, { ...NO_DELAY, ...options })
   // Tests close connections in ways that the client reports as errors.
   connection.on('error', () => {})
   return connection

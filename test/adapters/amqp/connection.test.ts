@@ -4,7 +4,7 @@
  */
 
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
@@ -25,10 +25,12 @@ import { header, type Introduction, RawClient } from './raw-client.ts'
 const MIB = 1024 * 1024
 /** One second on the connections' clock takes this many real milliseconds. */
 const SECOND = 100
+/** A test may divide the timers that are set from then on by this factor. */
+let timerSpeedup = 1
 const clock = {
   ...systemClock,
   now: () => (systemClock.now() * 1_000) / SECOND,
-  setTimer: (ms: number, callback: () => void) => systemClock.setTimer((ms * SECOND) / 1_000, callback),
+  setTimer: (ms: number, callback: () => void) => systemClock.setTimer((ms * SECOND) / 1_000 / timerSpeedup, callback),
 }
 
 /** A channel whose publishes resolve when the test calls `decideAll`. Some other methods fail on purpose. */
@@ -304,6 +306,10 @@ describe('a client that leaves while its publishes are blocked', () => {
   // Behind unread publishes, the node does not see the end of the stream.
   it.each([1, 2])('is dropped if the disks stay full, without heartbeats and after %i publishes', async (count) => {
     const client = await block(count)
+    timerSpeedup = 20
+    onTestFinished(() => {
+      timerSpeedup = 1
+    })
     await client.close()
     await connections[0]!.ended
     isFull = false

@@ -8,6 +8,9 @@ import { eventually } from '../../support/eventually.ts'
 import { nextNumber, perFile } from '../../support/per-file.ts'
 import { type Introduction, RawClient } from './raw-client.ts'
 
+/** With Nagle's algorithm, a method that follows one without a reply waits 40 ms for the delayed TCP acknowledgement. */
+export const NO_DELAY = { noDelay: true }
+
 const nodeOptions = perFile(
   () => ({ amqp: { listen: '127.0.0.1:0' } }),
   () => {},
@@ -34,7 +37,8 @@ export function newName(): string {
 }
 
 export async function connect(virtualHost = '/'): Promise<ChannelModel> {
-  const connection = await amqp.connect(`amqp://127.0.0.1:${await amqpPort()}/${encodeURIComponent(virtualHost)}`)
+  const url = `amqp://127.0.0.1:${await amqpPort()}/${encodeURIComponent(virtualHost)}`
+  const connection = await amqp.connect(url, NO_DELAY)
   let isOpen = true
   connection.on('error', () => {}).on('close', () => (isOpen = false))
   closeAfterTest({ close: async () => void (isOpen && (await connection.close())) })

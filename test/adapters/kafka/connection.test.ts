@@ -77,17 +77,19 @@ describe('a connection', () => {
 describe('a login', () => {
   const secured = useCluster(1, { tokens: ['node-token-0123456789'] })
 
-  async function userWith(rights: object) {
+  /** Without a password, whose hash is costly, the user gets a token. */
+  async function userWith(settings: { password?: string; rights?: object; quotas?: object }) {
     const admin = await secured().client('n1', { token: 'node-token-0123456789' })
     const user = newName().replace('.', '-')
-    await admin.admin.setUser(user, { password: 'a password', ...rights })
+    const secret = settings.password ?? `the-token-of-${user}-0123456789`
+    await admin.admin.setUser(user, settings.password ? settings : { tokens: { main: secret }, ...settings })
     const client = await wireClientOf(secured())
-    expect(await client.logIn(user, 'a password')).toBe(0)
+    expect(await client.logIn(user, secret)).toBe(0)
     return { admin, client, user }
   }
 
   it('is needed, and fails with a wrong password or another mechanism', async () => {
-    const { user } = await userWith({})
+    const { user } = await userWith({ password: 'a password' })
     const [wrong, scram, none] = [
       await wireClientOf(secured()),
       await wireClientOf(secured()),
@@ -199,7 +201,8 @@ describe('a login', () => {
   })
 
   it('works with KafkaJS', async () => {
-    const { user: username } = await userWith({ rights: { queues: ['#'], publish: ['#'], subscribe: ['#'] } })
+    const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'] }
+    const { user: username } = await userWith({ password: 'a password', rights })
     const kafka = kafkaJsOf(secured(), ['n1'], { sasl: { mechanism: 'plain', username, password: 'a password' } })
     const sent = await (await connected(kafka.producer())).send({ topic: newName(), messages: [{ value: 'a' }] })
     expect(sent).toMatchObject([{ errorCode: 0, baseOffset: '0' }])

@@ -2,6 +2,7 @@
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it } from 'vitest'
 import { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { RAFT_DEFAULTS } from '../../../raft/base/options.ts'
 import { program } from '../../cli/run-cli.ts'
 import { startCluster } from '../../proof/for-test.ts'
 import type { NodeProcess } from '../../proof/process-cluster.ts'
@@ -11,6 +12,7 @@ import { connected, KAFKA } from './cluster.ts'
 import { TestMember } from './group-member.ts'
 
 const HOUR_MS = 3_600_000
+const FILLER_BYTES = 900_000
 
 async function portOf({ url }: NodeProcess): Promise<number> {
   const status = await fetch(`${url.replace('ws:', 'http:')}/status`)
@@ -35,7 +37,7 @@ it("A group has no rebalance when its coordinator's node dies, which is also the
   const member = await new TestMember(await clientOf(leader), groupId).lead()
   const kafka = new Kafka({ brokers: [`127.0.0.1:${await portOf(survivor)}`], logLevel: logLevel.NOTHING })
   const consumer = await connected(
-    kafka.consumer({ groupId: coordinators.findLast((each) => each.port === port)!.key }),
+    kafka.consumer({ groupId: coordinators.findLast((each) => each.port === port)!.key, maxWaitTimeInMs: 100 }),
   )
   const read: string[] = []
   await consumer.subscribe({ topic: 'orders', fromBeginning: true })
@@ -69,7 +71,7 @@ it('A member that waits at a node gets its generation from a checkpoint that the
       Number(new RegExp(`^meshmq_raft_${name}_index\\S* (\\d+)`, 'm').exec(metrics)![1]),
     )
   }
-  const fill = () => first.client.produce('filler', ['x'.repeat(900_000)])
+  const fill = () => first.client.produce('filler', ['x'.repeat(FILLER_BYTES)])
   await first.lead()
   const joining = second.join()
   await first.rebalancing()
@@ -77,7 +79,7 @@ it('A member that waits at a node gets its generation from a checkpoint that the
 
   behind.freeze()
   // The entries that the leader has sent ahead must not include the join.
-  for (let i = 0; i < 40; i++) await fill()
+  for (let bytes = 0; bytes < 2 * RAFT_DEFAULTS.inflightBytesMax; bytes += FILLER_BYTES) await fill()
   await first.join()
   const [joinedAt] = await firstIndex()
   await eventually(async () => (await fill()) && (await firstIndex())[1]! > joinedAt!)

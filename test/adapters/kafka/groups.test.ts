@@ -125,7 +125,7 @@ describe('the members of a group', () => {
     const closed = closing.join().catch(() => {})
     await eventually(async () => (await count()) === 3)
     await Promise.all([closing.client.close(), closed])
-    await eventually(async () => (await count()) < 3)
+    await eventually(async () => (await count()) < 3, { pollMs: 200 })
     const { members } = await beating.join()
     expect(members.map(({ memberId }) => memberId)).toEqual([beating.memberId, (await joining).memberId])
   })
@@ -172,9 +172,10 @@ it('Each group is listed by one node, and can be filtered by its state', async (
 it('A user needs the permission for the group and for each topic, and has a quota', async () => {
   const own = closeAfterTest(await TestMesh.start({ ...KAFKA, tokens: ['a-token-of-the-operator'] }, 1))
   const { admin } = await own.client('n1', { token: 'a-token-of-the-operator' })
-  await admin.setUser('ann', { password: 'a-password-of-ann', rights: { queues: ['ann.*'] }, quotas: { queues: 1 } })
+  const token = 'the-token-of-ann-0123456789'
+  await admin.setUser('ann', { tokens: { main: token }, rights: { queues: ['ann.*'] }, quotas: { queues: 1 } })
   const [operator, ann] = [await wireClientOf(own), await wireClientOf(own)]
-  await Promise.all([operator.logIn('any', 'a-token-of-the-operator'), ann.logIn('ann', 'a-password-of-ann')])
+  await Promise.all([operator.logIn('any', 'a-token-of-the-operator'), ann.logIn('ann', token)])
   for (const topic of ['ann.t', 'secret']) await operator.createTopic(topic)
   const [hers, other] = [new TestMember(ann, 'ann.g'), new TestMember(ann, 'other')]
   expect([await hers.commit('ann.t', [1]), await hers.commit('secret', [1])]).toEqual([
@@ -193,7 +194,7 @@ it('A user needs the permission for the group and for each topic, and has a quot
   expect(await other.committed('ann.t', [0], 1)).toEqual(['ann.t 0 error 30'])
   expect((await ann.call('ListGroups', {})).groups).toMatchObject([{ groupId: 'ann.g' }])
   expect((await new TestMember(ann, 'ann.more').ask()).errorCode).toBe(Code.groupMaxSizeReached)
-  const seen = await (await own.client('n1', { user: 'ann', password: 'a-password-of-ann' })).admin.consumerGroups()
+  const seen = await (await own.client('n1', { token })).admin.consumerGroups()
   expect(seen).toMatchObject([{ group: 'ann.g', stream: 'ann.t' }])
 })
 

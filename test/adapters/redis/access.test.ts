@@ -12,10 +12,13 @@ const [token, password] = ['node-token-0123456789', 'a long password']
 const mesh = useCluster(1, { tokens: [token] })
 const authority = new TestAuthority()
 
-async function addUser(username: string, rights: UserRights) {
+const tokenOf = (user: string) => `the-token-of-${user}-0123456789`
+
+/** Without a password, whose hash is costly, the user gets a token. */
+async function addUser(username: string, rights: UserRights, password?: string) {
   const { admin } = closeAfterTest(await mesh().client('n1', { token }))
-  await admin.setUser(username, { password, rights })
-  return { admin, redis: redisAt(mesh(), 'n1', { username, password }) }
+  await admin.setUser(username, password ? { password, rights } : { tokens: { main: tokenOf(username) }, rights })
+  return { admin, redis: redisAt(mesh(), 'n1', { username, password: password ?? tokenOf(username) }) }
 }
 
 it('Nothing works before a login, and a large request may follow one at once', async () => {
@@ -40,7 +43,7 @@ it('Nothing works before a login, and a large request may follow one at once', a
 
 it('A user neither uses nor sees the keys of others, and a transaction with one is refused whole', async () => {
   await redisAt(mesh(), 'n1', { password: token }).pipeline().set('other.count', 'text').rpush('other.jobs', 'a').exec()
-  const { redis } = await addUser('ann', { queues: ['ann.#'] })
+  const { redis } = await addUser('ann', { queues: ['ann.#'] }, password)
   const calls = [
     redis.get('other.count'),
     redis.incr('other.count'),
@@ -58,7 +61,7 @@ it('A user neither uses nor sees the keys of others, and a transaction with one 
 
 it('A user publishes to, subscribes to and sees only the channels of its permissions, also by a pattern', async () => {
   const { redis } = await addUser('cat', { publish: ['cat.#'], subscribe: ['cat.#'] })
-  const listener = redisAt(mesh(), 'n1', { username: 'cat', password })
+  const listener = redisAt(mesh(), 'n1', { username: 'cat', password: tokenOf('cat') })
   const operator = redisAt(mesh(), 'n1', { password: token })
   await redisAt(mesh(), 'n1', { password: token }).subscribe('other.news', 'cat.news')
   const calls = [
@@ -88,7 +91,7 @@ it('A user deletes its own streams only, and loses its connection when it is rem
 })
 
 it('An idle connection is closed when its user is removed, but not when it has logged in as another since', async () => {
-  const { admin } = await addUser('dan', { subscribe: ['#'] })
+  const { admin } = await addUser('dan', { subscribe: ['#'] }, password)
   const [subscriber, changed] = [await socketAt(mesh()), await socketAt(mesh())]
   await changed.exchange(`AUTH dan "${password}"\r\nAUTH ${token}\r\n`)
   expect(await subscriber.exchange(`HELLO 3 AUTH dan "${password}"\r\nSUBSCRIBE news\r\n`)).toMatch(/:1\r\n$/)
@@ -107,17 +110,18 @@ it('A node with TLS serves clients over TLS, and tells the others so', async () 
 
 it('One user cannot take all patterns of a node, whatever the number of its connections', async () => {
   await addUser('greedy', {})
+  const login = { username: 'greedy', password: tokenOf('greedy') }
   const outcomes: string[] = []
   for (let i = 0; i < 8; i++) {
     const patterns = Array.from({ length: 128 }, (_, j) => `${i}-${j}*`)
-    outcomes.push(await errorOf(redisAt(mesh(), 'n1', { username: 'greedy', password }).psubscribe(...patterns)))
+    outcomes.push(await errorOf(redisAt(mesh(), 'n1', login).psubscribe(...patterns)))
   }
   const { redis } = await addUser('modest', { subscribe: ['#'] })
   expect(await redis.psubscribe('news.*')).toBe(1)
   expect(outcomes.map((each) => each.includes("the user 'greedy' has 512 patterns"))).toEqual(
     outcomes.map((_, i) => i >= 4),
   )
-  const client = closeAfterTest(await mesh().client('n1', { user: 'greedy', password }))
+  const client = closeAfterTest(await mesh().client('n1', { token: login.password }))
   await closeAfterTest(await mesh().client('n1', { token })).admin.setUser('greedy', { rights: { subscribe: ['#'] } })
   await expect(client.listen('news.*', () => {})).rejects.toMatchObject({ code: 'LimitExceeded' })
 })

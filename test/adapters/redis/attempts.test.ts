@@ -12,7 +12,8 @@ async function readAgainst(conflicts: number) {
   const [reader, other, key] = [redisAt(mesh()), redisAt(mesh()), newKey()]
   const client = closeAfterTest(await mesh().client('n1'))
   await client.stream(key).declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
-  for (let n = 1; n <= 200; n++) await other.xadd(key, `${n}-0`, 'padding', 'x'.repeat(1000))
+  // These fill three segments, which each attempt reads again.
+  await Promise.all(Array.from({ length: 180 }, (_, i) => other.xadd(key, `${i + 1}-0`, 'padding', 'x'.repeat(300))))
   await other.xgroup('CREATE', key, 'g', '120')
 
   let [attempts, readerSession] = [0, undefined as number | undefined]

@@ -91,7 +91,7 @@ describe('a login', () => {
   it("takes a password or a token, and has the user's permissions", async () => {
     const node = await start({ line: { listen }, tokens: ['node-token'] })
     const { admin } = closeAfterTest(await node.connect())
-    await admin.setUser('root', { password: 'root-password', rights: { admin: true } })
+    await admin.setUser('root', { tokens: { main: 'the-token-of-root-0123456789' }, rights: { admin: true } })
     await admin.setUser('ann', { password: 'ann-password', rights: { publish: ['ann.#'] } })
     const replies = async (login: string) => {
       return (await clientOf(node).send(login, 'pub ann.news a', 'pub payroll b').read(4)).slice(1)

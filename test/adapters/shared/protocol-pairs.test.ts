@@ -1,7 +1,7 @@
 /** Two protocols use one name: whichever starts first, the settings are the same, and neither locks the other out. */
 import amqplib, { type ConfirmChannel, type ConsumeMessage } from 'amqplib'
 import type { Redis } from 'ioredis'
-import { type Admin, ConfigResourceTypes, type Producer } from 'kafkajs'
+import { ConfigResourceTypes } from 'kafkajs'
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../client/index.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -18,8 +18,6 @@ let sdk: Client
 let amqp: ConfirmChannel
 let redis: Redis
 let sqs: ReturnType<typeof sqsAt>
-let admin: Admin
-let producer: Producer
 
 async function newChannel() {
   const connection = await amqplib.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`, { noDelay: true })
@@ -30,22 +28,23 @@ async function newChannel() {
 beforeEach(async () => {
   sdk = closeAfterTest(await mesh().client('n1', { logger: false }))
   amqp = (await newChannel()).channel
-  redis = redisAt(mesh())
+  redis = redisAt(mesh(), 'n1', { lazyConnect: true })
   sqs = sqsAt(endpointOf(mesh()))
-  const kafka = kafkaJsOf(mesh(), ['n1'], { retry: { retries: 0 } })
-  admin = await connected(kafka.admin())
-  producer = await connected(kafka.producer())
 })
+
+// Most tests do not use Kafka, so each of its steps connects for itself.
+const kafka = () => kafkaJsOf(mesh(), ['n1'], { retry: { retries: 0 } })
+const admin = () => connected(kafka().admin())
 
 type Step = (name: string) => Promise<unknown>
 /** The first word of a title is the protocol. `chosen` is what the start asks for. */
 type Start = readonly [title: string, start: Step, chosen?: object]
 
-const createTopic = (topic: string, configs: Record<string, string> = {}, numPartitions = -1) => {
+const createTopic = async (topic: string, configs: Record<string, string> = {}, numPartitions = -1) => {
   const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
-  return admin.createTopics({ topics: [{ topic, configEntries, numPartitions }], waitForLeaders: false })
+  return (await admin()).createTopics({ topics: [{ topic, configEntries, numPartitions }], waitForLeaders: false })
 }
-const produce: Step = (topic) => producer.send({ topic, messages: [{ value: 'x' }] })
+const produce: Step = async (topic) => (await connected(kafka().producer())).send({ topic, messages: [{ value: 'x' }] })
 const xadd: Step = (name) => redis.xadd(name, '*', 'a', 'b')
 const sendByAmqp: Step = (name) => {
   amqp.sendToQueue(name, Buffer.from('x'))
@@ -254,9 +253,9 @@ describe('defaults', () => {
   })
 })
 
-function alter(topic: string, name: string, value: string) {
+async function alter(topic: string, name: string, value: string) {
   const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries: [{ name, value }] }]
-  return admin.alterConfigs({ validateOnly: false, resources })
+  return (await admin()).alterConfigs({ validateOnly: false, resources })
 }
 
 describe('a change that would lock out consumers', () => {
@@ -266,7 +265,8 @@ describe('a change that would lock out consumers', () => {
     const topic = await started((name) => redis.xgroup('CREATE', name, 'billing', '$', 'MKSTREAM'))
     await expect(grow(topic)).rejects.toThrow("would lock out the Redis group 'billing'")
     const refused = { type: 'POLICY_VIOLATION' }
-    await expect(admin.createPartitions({ topicPartitions: [{ topic, count: 2 }] })).rejects.toMatchObject(refused)
+    const topicPartitions = [{ topic, count: 2 }]
+    await expect((await admin()).createPartitions({ topicPartitions })).rejects.toMatchObject(refused)
     await expect(alter(topic, 'cleanup.policy', 'compact')).rejects.toThrow()
     expect(await redis.xgroup('DESTROY', topic, 'billing')).toBe(1)
     await grow(topic)

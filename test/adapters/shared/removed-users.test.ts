@@ -5,6 +5,7 @@ import { type Client, connect } from '../../../client/index.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
+import { NO_DELAY } from '../amqp/rabbit.ts'
 import { wireClientOf } from '../kafka/cluster.ts'
 import { redisAt } from '../redis/cluster.ts'
 
@@ -29,7 +30,8 @@ afterAll(async () => {
 type Wait = (name: string) => Promise<{ readonly end: Promise<unknown> }>
 
 const amqpConsumer: Wait = async (name) => {
-  const connection = await amqp.connect(`amqp://${name}:${tokenOf(name)}@127.0.0.1:${mesh.node('n1').amqpPort}`)
+  const url = `amqp://${name}:${tokenOf(name)}@127.0.0.1:${mesh.node('n1').amqpPort}`
+  const connection = await amqp.connect(url, NO_DELAY)
   closeAfterTest({ close: () => connection.close().catch(ignore) })
   const channel = await connection.on('error', ignore).createChannel()
   await channel.on('error', ignore).prefetch(1)

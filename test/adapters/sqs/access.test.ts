@@ -117,7 +117,7 @@ it('A node that does not know the users yet calls no key invalid, unless its acc
   const client = await own.client('n1')
   const { id, secret } = await client.admin.generateAccessKey()
   await client.admin.setUser('root', {
-    password: 'a long password',
+    tokens: { main: 'the-token-of-root-0123456789' },
     accessKeys: { [id]: true },
     rights: { admin: true },
   })
