@@ -15,7 +15,7 @@ import { limits } from '../limits.ts'
 export type PublishKind = typeof FrameKind.publish | typeof FrameKind.batch | typeof FrameKind.pipeline
 
 /** The version of log frames that have an extended header. */
-export const EXTENDED_FRAME_VERSION = 2
+const EXTENDED_FRAME_VERSION = 2
 /** The bit of `tableBytes` that marks a transaction, a batch or a pipeline. Such a frame has a section before its messages. */
 export const ATOMIC_BIT = 2 ** 31
 

@@ -211,6 +211,8 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
 export class PublishFrame {
   /** Number of messages. */
   readonly count: number
+  /** A bit for each attribute that the frame has a column for. */
+  readonly attributeBits: number
   readonly #at: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
@@ -237,6 +239,7 @@ export class PublishFrame {
     this.#endColumn = this.#topicColumn + columns.topic * this.count
     this.#columnsEnd = this.#endColumn + columns.end * this.count
     const bits = publishHeader.attributeBits(view, at)
+    this.attributeBits = bits
     this.#attributes = bits === 0 ? undefined : new AttributeReader(bytes, view, this.#columnsEnd, this.count, bits)
     const attributesEnd = this.#attributes?.end ?? this.#columnsEnd
     const isAtomic = publishHeader.isAtomic(view, at)
@@ -463,10 +466,11 @@ export function readPublishFrame(
   isFirstVersion = false,
   ttlMsMax: number = limits.ttlMsMax,
 ): PublishFrame | undefined {
-  if (!hasValidHeader(view, at, length) || publishHeader.attributeBits(view, at) > ATTRIBUTE_BITS) return undefined
+  if (!hasValidHeader(view, at, length)) return undefined
   if (isFirstVersion && logHeader.tableBytes(view, at) !== publishHeader.topicBytes(view, at)) return undefined
   const frame = new PublishFrame(bytes, view, at)
-  if (frame.kind === FrameKind.publish && frame.count > limits.frameMessagesMax) return undefined
+  if (frame.attributeBits > ATTRIBUTE_BITS) return undefined
+  if (frame.count > limits.frameMessagesMax && frame.kind === FrameKind.publish) return undefined
   const isValid = isFirstVersion
     ? frame.isValid(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
     : frame.isValid(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)

@@ -65,11 +65,12 @@ export function applyPublish(
   length: number,
 ): void {
   const { rules, machineVersion } = context.state
-  if (hasValidHeader(view, at, length) && publishHeader.attributeBits(view, at) > attributeBitsIn(machineVersion)) {
+  const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
+  const bits = read?.attributeBits ?? (hasValidHeader(view, at, length) ? publishHeader.attributeBits(view, at) : 0)
+  if (bits > attributeBitsIn(machineVersion)) {
     rejectUnknownAttribute(context, session, to, view, at)
     return
   }
-  const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
   const frame = read && isKnown(rules, read) ? read : undefined
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
