@@ -1,5 +1,6 @@
 import process from 'node:process'
 import { defineConfig } from 'vitest/config'
+import { longestFirst } from './test/support/longest-first.ts'
 import { SlowestFiles } from './test/support/slowest-files.ts'
 
 /** Set by scripts/check.js, which reads the counts of passed, failed and skipped tests from the report. */
@@ -10,7 +11,22 @@ const json: ['json', { outputFile?: string }] = ['json', { outputFile: report }]
 const files = (...patterns: string[]) => patterns.map((pattern) => `test/${pattern}.test.ts`)
 
 /** These tests may run the command line. */
-const withProcesses = { globalSetup: 'test/cli/global-setup.ts' }
+const withProcesses = { globalSetup: 'test/support/global-setup.js' }
+
+/** A young generation of 64 MiB instead of 16 MiB saves about a tenth of the CPU time of tests that compute. */
+const largeYoungGeneration = ['--min-semi-space-size=64', '--max-semi-space-size=64']
+
+/**
+ * Node loads the tests and the sources itself. Vitest's module runner would turn each use of an import into the call of a
+ * getter, and would fetch each module from the main process.
+ */
+const nativeModules = {
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: ['test/support/setup-hooks.js', 'test/support/setup.ts'],
+}
+
+/** `vi.mock` and `vi.resetModules` need the module runner. */
+const withModuleRunner = { experimental: { fsModuleCache: true }, setupFiles: ['test/support/setup.ts'] }
 
 /**
  * A test file belongs to the first project that includes it, and the last project takes the rest. A project's name
@@ -19,8 +35,8 @@ const withProcesses = { globalSetup: 'test/cli/global-setup.ts' }
  */
 const projects = [
   // These need programs that npm does not have (scripts/install-programs.js).
-  { name: 'programs', include: files('programs/**/*'), ...withProcesses },
-  { name: 'dashboard', include: files('dashboard/**/*') },
+  { name: 'programs', include: files('programs/**/*'), isolate: false, ...withProcesses },
+  { name: 'dashboard', include: files('dashboard/**/*'), isolate: false },
   { name: 'differential-kafka', include: files('differential/kafka/*') },
   { name: 'differential-redis', include: files('differential/redis/*') },
   { name: 'differential-sqs', include: files('differential/sqs/*') },
@@ -55,7 +71,10 @@ const projects = [
     ),
     isolate: false,
   },
-  // These replace modules, clocks or other process-wide state.
+  { name: 'processes-mocking', include: files('runtimes/hidden-socket'), ...withModuleRunner },
+  // This imports a name from kafkajs that Node does not detect as an export.
+  { name: 'processes-runner', include: files('adapters/shared/protocol-pairs'), ...withModuleRunner, ...withProcesses },
+  // These replace clocks or other process-wide state.
   {
     name: 'processes-isolated',
     include: files(
@@ -82,21 +101,19 @@ const projects = [
     isolate: false,
     ...withProcesses,
   },
-  // These observe or change process-wide state.
   {
-    name: 'quick-isolated',
-    include: files(
-      'client/{closing-from-within,base/{logging,unawaited-promises}}',
-      'replica/body-reader',
-      'testing/two-packages',
-    ),
+    name: 'quick-mocking',
+    include: files('client/closing-from-within', 'testing/two-packages'),
+    ...withModuleRunner,
   },
+  // These observe or change process-wide state. `tidy` keeps the syntax trees of all sources, which would slow down the
+  // garbage collection for later files.
+  { name: 'quick-isolated', include: files('client/base/{logging,unawaited-promises}', 'replica/body-reader', 'tidy') },
   {
     name: 'quick',
     include: files(
       '{client,config,logging,machine,raft,sim,storage,testing,tidy,wire}/**/*',
       '{auth,checkpointing,core,disk,gateway,listeners,members,net,peers,replica,requests,streams}/**/*',
-      'tidy',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
       'adapters/amqp/definitions/*',
       'cli/{body,config-file,parse}',
@@ -108,21 +125,34 @@ const projects = [
   { name: 'processes', include: files('**/*'), isolate: false, ...withProcesses },
 ]
 
+/** The files that take longest in their projects, with the longest first. */
+const longest = files(
+  'machine/machine.property',
+  'machine/apply/work-bound',
+  'machine/checkpoint/checkpoint',
+  'machine/redis/random',
+  'machine/kafka/producers/random',
+  'machine/rest',
+  'machine/sqs/redelivery.property',
+  'integration/messaging',
+  'machine/fuzz',
+)
+
 const common = {
   // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy,
   // and ten times as long with all their runs.
   testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
   hookTimeout: 90_000,
-  setupFiles: ['test/support/setup.ts'],
+  execArgv: largeYoungGeneration,
   pool: 'forks',
+  ...nativeModules,
 }
 
 export default defineConfig({
   test: {
     // Projects must not inherit this (by `extends`), since a project's own value overrides the flag `--maxWorkers`.
     maxWorkers: 2,
-    // Otherwise each project of each run would transform the sources again. The key is a file's content.
-    experimental: { fsModuleCache: true },
+    sequence: { sequencer: longestFirst(longest) },
     reporters: ['default', new SlowestFiles(), ...(report === undefined ? [] : [json])],
     projects: projects.map((project, index) => ({
       test: { ...common, ...project, exclude: projects.slice(0, index).flatMap(({ include }) => include) },

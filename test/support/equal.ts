@@ -9,5 +9,6 @@ export function expectEqual(actual: unknown, expected: unknown): void {
 /** Compares those fields that `expected` has. */
 export function expectFields<T extends object>(actual: T, expected: { readonly [K in keyof T]?: unknown }): void {
   const names = Object.keys(expected) as (keyof T)[]
+  if (names.every((name) => isDeepStrictEqual(actual[name], expected[name]))) return
   expectEqual(Object.fromEntries(names.map((name) => [name, actual[name]])), expected)
 }
