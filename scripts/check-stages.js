@@ -13,8 +13,9 @@
  *
  * | Lane         | When it runs                   | Its stages                                                           |
  * |--------------|--------------------------------|----------------------------------------------------------------------|
- * | `first`      | alone                          | use both cores                                                       |
- * | `processes`  | after `first`                  | often wait for timers and sockets                                    |
+ * | `first`      | alone                          | are required                                                         |
+ * | `computing`  | after `first`                  | use both cores                                                       |
+ * | `processes`  | after `computing`              | often wait for timers and sockets                                    |
  * | `beside`     | concurrently with `processes`  | need about one core, and leave the default ports (7101 to 7103) free |
  * | `last`       | after `processes` and `beside` | need prompt CPU time, as fault runs do, or the default ports         |
  * | `background` | after `first`, at low priority | only compute, so they use the CPU time that the others leave         |
@@ -54,8 +55,8 @@ export function stagesOf(isFull) {
     { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, lane: 'first' },
     { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, lane: 'first' },
     { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
-    { name: 'test', command: TEST, budgetSeconds: 80, lane: 'first', hasTests: true },
-    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 100, lane: 'first', hasTests: true },
+    { name: 'test', command: TEST, budgetSeconds: 80, lane: 'computing', hasTests: true },
+    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 150, lane: 'computing', hasTests: true },
     { name: 'processes', command: 'npm run test:processes', budgetSeconds: 450, lane: 'processes', hasTests: true },
     {
       name: 'programs',

@@ -52,9 +52,10 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 let abortedBy
 const first = await runLane('first')
 const background = runLane('background')
+const computing = await runLane('computing')
 const concurrent = await Promise.all([runLane('processes'), runLane('beside')])
 const last = await runLane('last')
-process.exitCode = summarise([...first, ...concurrent.flat(), ...last, ...(await background)])
+process.exitCode = summarise([...first, ...computing, ...concurrent.flat(), ...last, ...(await background)])
 rmSync(scratch, { recursive: true, force: true })
 
 /** Selects stages by name, or all of them. Budgets do not apply to the full check. */
@@ -92,12 +93,14 @@ async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
   const isBackground = lane === 'background'
   const output = isBackground || lane === 'beside' ? [] : undefined
   const report = path.join(scratch, `${name}.json`)
+  const times = path.join(scratch, `${name}.times`)
+  const options = { secondsMax, output, report, times, isBackground }
   if (output === undefined) console.log(`\n=== ${name}: ${command}`)
   const from = process.hrtime.bigint()
-  let exit = await shell(command, { secondsMax, output, report, isBackground })
+  let exit = await shell(command, options)
   if (repeatOn !== undefined && exit.code === repeatOn) {
     console.log(`!!! ${name}: the run is inconclusive, so it is repeated once`)
-    exit = await shell(command, { secondsMax, output, report, isBackground })
+    exit = await shell(command, options)
   }
   const seconds = secondsSince(from)
   if (output !== undefined) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
@@ -108,20 +111,21 @@ async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
   const ok = problems.length === 0
   // A stage counts as one. If failed tests already count for the failure, the stage is not counted again.
   const failed = tests.failed + (ok || tests.failed > 0 ? 0 : 1)
-  return { name, ok, seconds, budgetSeconds, passed: tests.passed + (ok ? 1 : 0), failed }
+  const passed = tests.passed + (ok ? 1 : 0)
+  return { name, ok, seconds, cpuSeconds: cpuSecondsIn(times), budgetSeconds, passed, failed }
 }
 
 /**
  * Resolves with the exit `code`, and with a `problem` unless the command succeeded. The command gets its own process
  * group, so that all its processes can be killed. If `output` is an array, it collects the output. A background command
- * runs at low priority.
+ * runs at low priority. The CPU time of the command is appended to the file `times`.
  */
-function shell(command, { secondsMax, output, report, isBackground }) {
+function shell(command, { secondsMax, output, report, times, isBackground }) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
     if (isFull) env.MESHMQ_RUNS = 'all'
     const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
-    const shellCommand = ['bash', '-c', command]
+    const shellCommand = ['bash', '-c', `trap 'times >> "$1"' EXIT; ${command}`, 'bash', times]
     const [program, ...args] = isBackground ? ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand] : shellCommand
     const child = spawn(program, args, { cwd: root, env, detached: true, stdio })
     running.add(child)
@@ -142,6 +146,12 @@ function shell(command, { secondsMax, output, report, isBackground }) {
       else resolve({ code, problem: code === 0 ? undefined : `failed with ${signal ?? `exit code ${code}`}` })
     })
   })
+}
+
+/** Adds up what bash's `times` has printed, such as `1m2.345s`. Processes that no parent has waited for are missing. */
+function cpuSecondsIn(file) {
+  const times = existsSync(file) ? [...readFileSync(file, 'utf8').matchAll(/(\d+)m(\d+)\D(\d+)s/g)] : []
+  return times.reduce((sum, [, minutes, seconds, fraction]) => sum + 60 * minutes + Number(`${seconds}.${fraction}`), 0)
 }
 
 /** Linux may put each detached child into an autogroup. The nice value of this group then decides its share of the CPU. */
@@ -179,18 +189,26 @@ function countTests(report, problems) {
 /** Prints the table and the last line. Returns the exit code. */
 function summarise(all) {
   console.log('\n=== summary')
+  const format = (seconds) => `${seconds.toFixed(0).padStart(4)} s`
   const isWhole = !isFull && stages.length === stagesOf(false).length
-  const total = { name: 'all', ok: all.every(({ ok }) => ok), seconds: secondsSince(startedAt) }
-  for (const { name, ok, seconds, budgetSeconds } of [
+  const sum = (field) => all.reduce((count, result) => count + (result[field] ?? 0), 0)
+  const total = {
+    name: 'all',
+    ok: all.every(({ ok }) => ok),
+    seconds: secondsSince(startedAt),
+    cpuSeconds: sum('cpuSeconds'),
+  }
+  for (const { name, ok, seconds, cpuSeconds, budgetSeconds } of [
     ...all,
     isWhole ? { ...total, budgetSeconds: BUDGET_SECONDS } : total,
   ]) {
     const budget = budgetSeconds === undefined ? '' : ` of ${budgetSeconds} s${seconds > budgetSeconds ? ', slow' : ''}`
     const time =
-      seconds === undefined ? `not run, since ${abortedBy} failed` : `${seconds.toFixed(0).padStart(4)} s${budget}`
+      seconds === undefined
+        ? `not run, since ${abortedBy} failed`
+        : `${format(cpuSeconds)} of CPU in ${format(seconds)}${budget}`
     console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(20)} ${time}`)
   }
-  const sum = (field) => all.reduce((count, result) => count + result[field], 0)
   console.log(`${sum('passed')} passed, ${sum('failed')} failed`)
   return sum('failed') === 0 ? 0 : 1
 }

@@ -26,7 +26,12 @@ function check(args: string[], scripts: Record<string, string>) {
   const env = { ...process.env, MESHMQ_RUNS: undefined }
   const { status, stdout, stderr } = spawnSync(process.execPath, ['scripts/check.js', ...args], { cwd: folder, env })
   const ran = readFileSync(path.join(folder, 'ran'), 'utf8').split('\n').filter(Boolean)
-  return { status, ran, last: `${stdout}`.trimEnd().split('\n').at(-1), stderr: `${stderr}` }
+  return { status, ran, stdout: `${stdout}`, last: `${stdout}`.trimEnd().split('\n').at(-1), stderr: `${stderr}` }
+}
+
+const awaiting = (file: string) => `for i in $(seq 600); do [ -e ${file} ] && break; sleep 0.1; done; [ -e ${file} ]`
+const reporting = (passed: number) => {
+  return `echo '{"numPassedTests":${passed},"numFailedTests":0,"success":true}' > $MESHMQ_TEST_REPORT`
 }
 
 it('runs nothing after lint has failed', () => {
@@ -52,10 +57,6 @@ it('does all runs in the full check, and goes on after a stage that is not requi
 })
 
 it('runs two lanes concurrently, each with its own report, and a fault run only after both', () => {
-  const awaiting = (file: string) => `for i in $(seq 600); do [ -e ${file} ] && break; sleep 0.1; done; [ -e ${file} ]`
-  const reporting = (passed: number) => {
-    return `echo '{"numPassedTests":${passed},"numFailedTests":0,"success":true}' > $MESHMQ_TEST_REPORT`
-  }
   // Each of the two stages writes its report, and ends only when the other one has written its own.
   const scripts = {
     'test:processes': `${reporting(10)}; touch a; ${awaiting('b')} && touch a-ended`,
@@ -64,6 +65,13 @@ it('runs two lanes concurrently, each with its own report, and a fault run only 
   }
   const result = check(['faults-partition', 'processes', 'programs'], scripts)
   expect(result).toMatchObject({ status: 0, last: '214 passed, 0 failed' })
+})
+
+it('runs the simulators beside the computing tests, and reports the CPU time of each stage', () => {
+  const compute = `node -e 'while (process.cpuUsage().user < 1e6);'`
+  const scripts = { 'test:scale': `${compute}; ${awaiting('a')} && ${reporting(10)}`, sim: 'touch a' }
+  const stdout = expect.stringMatching(/^ok +scale +[1-9]\d* s of CPU in /m)
+  expect(check(['scale', 'sim'], scripts)).toMatchObject({ status: 0, last: '13 passed, 0 failed', stdout })
 })
 
 it('lists the stages when given an unknown one', () => {
