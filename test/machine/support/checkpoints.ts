@@ -43,11 +43,14 @@ export class MirroredWorld extends World {
     expect(machine.inspect(brokenInvariants)).toEqual([])
     // A diff of thousands of effects is unreadable and takes minutes, so only equality is checked.
     expect(isDeepStrictEqual(this.#twin.apply(this.entries.length, 1, entry), effects)).toBe(true)
-    expect(this.#twin.stateHash()).toBe(machine.stateHash())
     expect(this.#twin.nextTimerMs()).toBe(machine.nextTimerMs())
     const chunks = bytesOf(machine.checkpoint())
+    const hasSameCheckpoint = (other: Machine) => isDeepStrictEqual(bytesOf(other.checkpoint()), chunks)
+    // From version 4 on the hash is that of the checkpoint.
+    if (machine.version < 4) expect(this.#twin.stateHash()).toBe(machine.stateHash())
+    else expect(hasSameCheckpoint(this.#twin)).toBe(true)
     this.#twin = restoredFrom(chunks)
-    expect(hexOf(bytesOf(this.#twin.checkpoint())) === hexOf(chunks)).toBe(true)
+    expect(hasSameCheckpoint(this.#twin)).toBe(true)
     return effects
   }
 }
