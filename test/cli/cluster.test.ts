@@ -7,7 +7,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { type NodeOptions, type NodeStatus, startNode } from '../../node/index.ts'
 import { agreedLeader, get, isReady, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
-import { freePorts, realDiskFolder } from '../support/place.ts'
+import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place.ts'
 import { CliProcess, runCli } from './run-cli.ts'
 
 const open: (() => Promise<unknown>)[] = []
@@ -34,7 +34,7 @@ async function prepare(ids: readonly string[]): Promise<Setup> {
 /** Starts a node. Returns a function that stops it. */
 async function start({ urls, directory }: Setup, id: string, options: Partial<NodeOptions> = {}) {
   const place = { id, listen: new URL(urls[id]!).host, dataDir: path.join(directory, id), cluster: urls }
-  const node = await startNode({ ...quick, ...place, ...options })
+  const node = await startNode({ ...quick, segmentBytes: SMALL_SEGMENT_BYTES, ...place, ...options })
   node.failed.catch(() => {})
   let stopped: Promise<void> | undefined
   const stop = () => {

@@ -8,7 +8,7 @@ import type { File, Files } from '../../node/storage/files/files.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { agreedLeader, agreedState, get, metricOf, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
-import { freePorts, realDiskFolder } from '../support/place.ts'
+import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place.ts'
 
 const MIB = 1024 * 1024
 
@@ -142,6 +142,7 @@ class DiskMesh {
       {
         heartbeatMs: 30,
         electionTimeoutMs: 200,
+        segmentBytes: SMALL_SEGMENT_BYTES,
         ...this.#options,
         id,
         listen: new URL(this.url(id)).host,

@@ -8,7 +8,7 @@ import { type Client, type ConnectOptions, connect } from '../../client/index.ts
 import { type MeshNode, type NodeOptions, startNode } from '../../node/index.ts'
 import { agreedLeader, agreedState } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { freePorts, realDiskFolder } from '../support/place.ts'
+import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place.ts'
 
 /** Options of one node or of all nodes. The mesh sets the others itself. */
 export type MeshNodeOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'cluster'>
@@ -30,7 +30,7 @@ export class TestMesh {
   static async prepare(options: MeshNodeOptions = {}, count = 3): Promise<TestMesh> {
     const ports = await freePorts(count)
     const members = Object.fromEntries(ports.map((port, i) => [`n${i + 1}`, `ws://127.0.0.1:${port}`]))
-    return new TestMesh(members, { logger: false, ...options })
+    return new TestMesh(members, { logger: false, segmentBytes: SMALL_SEGMENT_BYTES, ...options })
   }
 
   /** Starts a mesh. Resolves when all its nodes are ready. */

@@ -1,5 +1,6 @@
 /** Reads a node's HTTP API for tests. */
-import { request } from 'node:https'
+import { request as requestHttp } from 'node:http'
+import { request as requestHttps } from 'node:https'
 import { buffer } from 'node:stream/consumers'
 import type { NodeStatus } from '../../node/admin/source.ts'
 import { eventually } from './eventually.ts'
@@ -10,9 +11,11 @@ export const trusted: string[] = []
 /** The pause between two checks that send HTTP requests. Each request takes milliseconds of CPU time on both sides. */
 export const HTTP_POLL_MS = 50
 
+const GET_TIMEOUT_MS = 5_000
+
 /** `url` is the node's WebSocket URL. */
 export function get(url: string, path: string, headers: Record<string, string> = {}): Promise<Response> {
-  return send(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
+  return send(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(GET_TIMEOUT_MS) })
 }
 
 /** Requests the upgrade to the newest machine version from the leader at `url`. */
@@ -24,35 +27,49 @@ export function requestUpgrade(url: string, headers: Record<string, string> = {}
   })
 }
 
-function send(
+interface RequestParts {
+  readonly headers?: Record<string, string>
+  readonly signal?: AbortSignal
+  readonly method?: string
+  readonly body?: string
+}
+
+const targetOf = (url: string, path: string) => new URL(path, url.replace(/^ws/, 'http'))
+
+async function send(url: string, path: string, init: RequestParts): Promise<Response> {
+  if (!url.startsWith('wss:') || trusted.length === 0) return fetch(targetOf(url, path), init)
+  // `fetch` has no option for CAs.
+  const { status, text } = await exchange(url, path, init)
+  return new Response(text, { status })
+}
+
+/** Uses Node's own HTTP client. The functions that tests poll use it too, since `fetch` needs more CPU time. */
+function exchange(
   url: string,
   path: string,
-  init: { headers: Record<string, string>; signal?: AbortSignal; method?: string; body?: string },
-): Promise<Response> {
-  const target = new URL(path, url.replace(/^ws/, 'http'))
-  if (target.protocol === 'http:' || trusted.length === 0) return fetch(target, init)
-  // `fetch` has no option for CAs.
+  init: RequestParts = { signal: AbortSignal.timeout(GET_TIMEOUT_MS) },
+): Promise<{ status: number; text: string }> {
+  const request = url.startsWith('wss:') ? requestHttps : requestHttp
   return new Promise((resolve, reject) => {
-    const outgoing = request(target, { ...init, ca: trusted, agent: false }, (answer) => {
-      buffer(answer).then((body) => resolve(new Response(body, { status: answer.statusCode! })), reject)
+    const options = { ...init, ...(trusted.length > 0 && { ca: trusted }), agent: false }
+    const outgoing = request(targetOf(url, path), options, (answer) => {
+      buffer(answer).then((body) => resolve({ status: answer.statusCode!, text: body.toString() }), reject)
     })
     outgoing.on('error', reject).end(init.body)
   })
 }
 
 export async function isReady(url: string): Promise<boolean> {
-  const response = await get(url, '/readyz')
-  await response.arrayBuffer()
-  return response.ok
+  return (await exchange(url, '/readyz')).status === 200
 }
 
 export async function statusOf(url: string, path = '/status'): Promise<NodeStatus> {
-  return (await (await get(url, path)).json()) as NodeStatus
+  return JSON.parse((await exchange(url, path)).text) as NodeStatus
 }
 
 /** The value of one metric without labels, or of the only series of one with labels. */
 export async function metricOf(url: string, name: string): Promise<number> {
-  const text = await (await get(url, '/metrics')).text()
+  const { text } = await exchange(url, '/metrics')
   const line = text.split('\n').find((each) => each.startsWith(`${name} `) || each.startsWith(`${name}{`))
   if (line === undefined) throw new Error(`no metric ${name}`)
   return Number(line.slice(line.lastIndexOf(' ')))

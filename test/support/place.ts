@@ -22,6 +22,9 @@ export async function freePortRow(count: number): Promise<number> {
   }
 }
 
+/** A new node fills its first log segment with zeros before it is ready. The default size is 16 times this one. */
+export const SMALL_SEGMENT_BYTES = 2 * 1024 * 1024
+
 /** The f_type values that statfs reports for file systems in memory: tmpfs and ramfs. */
 const MEMORY_FILE_SYSTEMS = [0x01021994, 0x858458f6]
 
