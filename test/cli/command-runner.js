@@ -24,12 +24,13 @@ function capture(name) {
   return () => Buffer.concat(chunks).toString()
 }
 
-process.on('message', async ({ args, environment, input }) => {
+process.on('message', async ({ args, environment, input, terminal }) => {
   process.argv = [process.execPath, program, ...args]
   for (const name of Object.keys(process.env)) delete process.env[name]
   Object.assign(process.env, environment)
   setStream('stdin', Readable.from(input.length === 0 ? [] : [Buffer.from(input)], { objectMode: false }))
   const [stdout, stderr] = [capture('stdout'), capture('stderr')]
+  if (terminal !== undefined) Object.assign(process[terminal], { isTTY: true, columns: 80 })
   process.once('beforeExit', () => {
     // Node gives the code 13 to a program whose top-level `await` never settles. A program that ends has set its code.
     const code = process.exitCode ?? 13

@@ -16,8 +16,7 @@ const mesh = (...args: string[]) => runCli(args, { environment })
 
 /** Runs a command whose standard input claims to be a terminal. The end of the input is Ctrl-D. */
 function onTerminal(input: string, ...args: string[]) {
-  const NODE_OPTIONS = '--import=data:text/javascript,process.stdin.isTTY=true'
-  return runCli(args, { input, environment: { ...environment, NODE_OPTIONS } })
+  return runCli(args, { input, environment, terminal: 'stdin' })
 }
 
 async function filled(name: string, bodies: readonly unknown[], settings?: QueueOptions) {

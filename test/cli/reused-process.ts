@@ -17,6 +17,8 @@ export interface CliCommand {
   readonly args: readonly string[]
   readonly environment: NodeJS.ProcessEnv
   readonly input: string | Uint8Array
+  /** This stream claims to be a terminal with 80 columns. */
+  readonly terminal: 'stdin' | 'stdout' | undefined
 }
 
 class Runner {

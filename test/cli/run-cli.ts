@@ -6,7 +6,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { inject } from 'vitest'
 import { perFile } from '../support/per-file.ts'
-import { type CliResult, runInReusedProcess } from './reused-process.ts'
+import { type CliCommand, type CliResult, runInReusedProcess } from './reused-process.ts'
 
 export type { CliResult }
 
@@ -17,11 +17,6 @@ const configHome = perFile(
 
 /** The program to start with Node. */
 export const program = inject('cliProgram')
-
-/** The environment of a command whose standard output claims to be a terminal with 80 columns. */
-export const terminalOutput = {
-  NODE_OPTIONS: '--import=data:text/javascript,process.stdout.isTTY=true;process.stdout.columns=80',
-}
 
 function environmentWith(variables: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   // XDG_CONFIG_HOME hides the developer's own saved contexts.
@@ -71,6 +66,7 @@ export class CliProcess {
 interface RunOptions {
   readonly input?: string | Uint8Array
   readonly environment?: Readonly<Record<string, string>>
+  readonly terminal?: CliCommand['terminal']
 }
 
 /** These commands start nodes, or end their process by themselves. */
@@ -87,12 +83,14 @@ export function runCli(args: readonly string[], options: RunOptions = {}): Promi
     return runCliInOwnProcess(args, options)
   }
   const environment = environmentWith(options.environment)
-  return runInReusedProcess(program, { args, environment, input: options.input ?? '' })
+  return runInReusedProcess(program, { args, environment, input: options.input ?? '', terminal: options.terminal })
 }
 
 /** Runs a command to its end in a new process. For tests of the process itself: its start, its pipes and its end. */
 export function runCliInOwnProcess(args: readonly string[], options: RunOptions = {}): Promise<CliResult> {
-  const process = new CliProcess(args, options.environment)
-  process.child.stdin!.end(options.input ?? '')
+  const { input = '', environment, terminal } = options
+  const NODE_OPTIONS = `--import=data:text/javascript,process.${terminal}.isTTY=true;process.${terminal}.columns=80`
+  const process = new CliProcess(args, { ...(terminal && { NODE_OPTIONS }), ...environment })
+  process.child.stdin!.end(input)
   return process.ended()
 }

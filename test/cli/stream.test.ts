@@ -4,7 +4,7 @@ import { type Client, connect, type StreamOptions } from '../../client/index.ts'
 import { formatSize, parseSize } from '../../node/cli/io/size.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
-import { CliProcess, runCli, terminalOutput } from './run-cli.ts'
+import { CliProcess, runCli } from './run-cli.ts'
 
 const silent = { code: 0, stdout: '', stderr: '' }
 
@@ -20,8 +20,7 @@ const objectsIn = ({ stdout }: { stdout: string }) =>
 
 /** Runs a command whose standard input claims to be a terminal. */
 function answering(input: string, ...args: string[]) {
-  const NODE_OPTIONS = '--import=data:text/javascript,process.stdin.isTTY=true'
-  return runCli(args, { input, environment: { ...environment, NODE_OPTIONS } })
+  return runCli(args, { input, environment, terminal: 'stdin' })
 }
 
 async function filled(bodies: readonly string[], settings: Partial<StreamOptions> = {}) {
@@ -156,7 +155,7 @@ describe('stream read', () => {
     await orders.append('new', 'a', { key: 'jo' })
     const { id, partition } = await orders.append('new', 'b\x1b', { key: 'jo', headers: { tenant: 'acme' } })
     const args = ['stream', 'read', 'orders', '--offset', partition === 0 ? '1,0' : '0,1']
-    const { stdout } = await runCli(args, { environment: { ...environment, ...terminalOutput } })
+    const { stdout } = await runCli(args, { environment, terminal: 'stdout' })
     expect(stdout).toBe(`${partition}:1 new "b\\u001b"\n  id ${id}, key jo\n  tenant: acme\n`)
   })
 

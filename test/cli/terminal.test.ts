@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { terminalTable } from '../../node/cli/io/table.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
-import { CliProcess, runCli, terminalOutput } from './run-cli.ts'
+import { CliProcess, runCli } from './run-cli.ts'
 
 let data: string
 let dev: CliProcess
@@ -12,7 +12,7 @@ let address: string
 let client: Client
 
 const mesh = (...args: string[]) => runCli([...args, '-s', address])
-const onTerminal = (...args: string[]) => runCli([...args, '-s', address], { environment: terminalOutput })
+const onTerminal = (...args: string[]) => runCli([...args, '-s', address], { terminal: 'stdout' })
 
 beforeAll(async () => {
   data = realDiskFolder()
