@@ -6,6 +6,7 @@ import type { Client, Group, Message, Stream } from '../../client/index.ts'
 import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { addTokenUser } from '../support/token-user.ts'
 import { TestMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
@@ -169,13 +170,13 @@ it('The largest message is fed', async () => {
 })
 
 it('The right to a group allows consuming, and declaring and seeking need the right to its stream too', async () => {
-  const [token, password] = ['a-token-that-nobody-guesses-in-time', 'the password of all users']
+  const token = 'a-token-that-nobody-guesses-in-time'
   const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
   const admin = await mesh.client('n1', { token })
   await sealed(admin, 3)
   const streamOf = async (user: string, queues: string[]) => {
-    await admin.admin.setUser(user, { password, rights: { queues } })
-    return (await mesh.client('n1', { ...quiet, user, password })).stream('log')
+    const login = await addTokenUser(admin, user, { rights: { queues } })
+    return (await mesh.client('n1', { ...quiet, ...login })).stream('log')
   }
   const [worker, reader, owner] = await Promise.all([
     streamOf('worker', ['log.*']),

@@ -10,6 +10,7 @@ import { metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
+import { addTokenUser } from '../support/token-user.ts'
 import { TestMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
@@ -97,15 +98,14 @@ it('A consumer of release 0.2.0 drains a queue with results, and leaves none', a
 
 it('Only a user who may consume from a queue sees its results', async () => {
   const token = 'root-token-of-the-test'
-  const password = 'a password of the test'
   const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
   const root = await mesh.clientOf(undefined, { ...quiet, token })
   await root.queue('jobs').declare({ results })
   await root.queue('jobs').consume(() => 'secret')
   const { id } = await root.queue('jobs').send(1)
   const queueOf = async (user: string, rights: object) => {
-    await root.admin.setUser(user, { password, rights })
-    return (await mesh.clientOf(undefined, { ...quiet, user, password })).queue('jobs')
+    const login = await addTokenUser(root, user, { rights })
+    return (await mesh.clientOf(undefined, { ...quiet, ...login })).queue('jobs')
   }
   expect(await (await queueOf('owner', { queues: ['jobs'] })).result(id)).toBe('secret')
   const jobs = await queueOf('other', { observe: true, manage: true, publish: ['#'], queues: ['own'] })

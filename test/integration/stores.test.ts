@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { addTokenUser } from '../support/token-user.ts'
 import { TestMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
@@ -68,12 +69,12 @@ it('Values and keys outlast compaction, the install of a checkpoint and a restar
 })
 
 it('A store takes the permission for its name, and no other', async () => {
-  const [token, password] = ['a-token-that-nobody-guesses-in-time', 'the password of the user']
+  const token = 'a-token-that-nobody-guesses-in-time'
   const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
   const admin = await mesh.client('n1', { token })
-  await admin.admin.setUser('app', { password, rights: { queues: ['own'] } })
+  const login = await addTokenUser(admin, 'app', { rights: { queues: ['own'] } })
   await admin.store('other').declare()
-  const client = await mesh.client('n1', { user: 'app', password, ...quiet })
+  const client = await mesh.client('n1', { ...login, ...quiet })
   const [own, other] = [client.store('own'), client.store('other')]
   await own.declare()
   expect(await own.increment('n')).toBe(1)

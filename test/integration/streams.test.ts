@@ -4,6 +4,7 @@ import type { Stream } from '../../client/index.ts'
 import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { addTokenUser } from '../support/token-user.ts'
 import { TestMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
@@ -81,11 +82,10 @@ it('A stream outlasts compaction, the install of a checkpoint and a restart of a
 it('A user needs queues for a stream, subscribe for its bindings and publish for the topics of its appends', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token-of-the-test'] }, 1))
   const root = await mesh.clientOf(undefined, { ...quiet, token: 'root-token-of-the-test' })
-  const password = 'a password of the test'
   const rights = { queues: ['acme.#'], subscribe: ['acme.#'], publish: ['acme.#'] }
-  await root.admin.setUser('acme', { password, rights, quotas: { queues: 1 } })
+  const login = await addTokenUser(root, 'acme', { rights, quotas: { queues: 1 } })
   await root.stream('secret').declare({ retention: 'forever' })
-  const client = await mesh.clientOf(undefined, { ...quiet, user: 'acme', password })
+  const client = await mesh.clientOf(undefined, { ...quiet, ...login })
   const [own, secret] = [client.stream('acme.log'), client.stream('secret')]
   const forbidden = [
     () => own.declare({ bind: '#', retention: 'forever' }),
@@ -104,8 +104,8 @@ it('A user needs queues for a stream, subscribe for its bindings and publish for
   expect((await client.admin.streams()).map(({ stream }) => stream)).toEqual(['acme.log'])
   await expect(client.queue('acme.jobs').declare()).rejects.toMatchObject({ code: 'LimitExceeded' })
 
-  await root.admin.setUser('watcher', { password, rights: { observe: true } })
-  const watcher = (await mesh.clientOf(undefined, { ...quiet, user: 'watcher', password })).stream('acme.log')
+  const watcherLogin = await addTokenUser(root, 'watcher', { rights: { observe: true } })
+  const watcher = (await mesh.clientOf(undefined, { ...quiet, ...watcherLogin })).stream('acme.log')
   expect(await watcher.stats()).toMatchObject({ messages: 1 })
   await expect(readAll(watcher)).rejects.toMatchObject({ code: 'Forbidden' })
 })
