@@ -240,8 +240,8 @@ export class Session implements ConnectionCallbacks {
     this.#isHelloPending = true
     const held: HeldDeliveries[] = []
     for (const [incarnation, consumer] of this.#consumers) {
-      const runs = consumer.held()
-      if (runs.length > 0) held.push({ consumer: incarnation, runs })
+      const ranges = consumer.held()
+      if (ranges.length > 0) held.push({ consumer: incarnation, runs: ranges })
     }
     return {
       version: PROTOCOL_VERSION,
@@ -332,20 +332,20 @@ export class Session implements ConnectionCallbacks {
     this.end(error)
   }
 
-  receive(frame: Uint8Array, isFormer: boolean): void {
+  receive(frame: Uint8Array, isPreviousNode: boolean): void {
     switch (frame[0]) {
       case FrameKind.confirm:
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
         return this.#flushIfNeeded()
       case FrameKind.deliver: {
         // The cluster has requeued all deliveries of the former node that the hello did not list.
-        if (isFormer) return
+        if (isPreviousNode) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
         // Deliveries of a consumer that is being cancelled are requeued by the cluster.
         return (this.#consumers.get(consumer) ?? this.sqsReceives.get(consumer))?.deliver(deliveries)
       }
       case FrameKind.received: {
-        if (isFormer) return
+        if (isPreviousNode) return
         const { consumer, count, taken = [] } = decodeSessionFrame(frame) as ReceivedNotice
         this.sqsReceives.get(consumer)?.received(taken)
         return this.#consumers.get(consumer)?.received(count)
@@ -363,7 +363,7 @@ export class Session implements ConnectionCallbacks {
       case FrameKind.requested:
         return this.responders.requested(decodeRowFrame(frame) as RequestedItem[])
       case FrameKind.heard:
-        return this.broadcaster.heard(decodeRowFrame(frame) as BroadcastNotice[], isFormer)
+        return this.broadcaster.heard(decodeRowFrame(frame) as BroadcastNotice[], isPreviousNode)
       case FrameKind.outcome:
         this.publisher.sequencer.outcome(this.handleKinds.reword(decodeSessionFrame(frame) as OutcomeNotice))
         return this.#flushIfNeeded()

@@ -40,7 +40,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       endpoints: (protocol) => core.endpoints(protocol),
       advertise: (protocol, address) => core.advertise(protocol, address),
     },
-    may: (session, right, subject) => gateway.session(session)?.may(right, subject) === true,
+    may: (session, permission, subject) => gateway.session(session)?.may(permission, subject) === true,
     userOf: (session) => gateway.session(session)?.user.name,
     isAttached: (session) => gateway.session(session) !== undefined,
     auditOf: (session) => gateway.session(session)?.audit,

@@ -29,7 +29,7 @@ export const FrameKind = {
   /** A log frame with a run of a schedule, which a leader proposes. A client may not send it. */
   fire: 18,
   /** A log frame with messages of a segment for a group, which a leader proposes. A client may not send it. */
-  feed: 19,
+  backfill: 19,
   // client → node
   hello: 32,
   request: 33,

@@ -55,11 +55,11 @@ export const limits = {
   /** Consumers of all sessions. */
   consumersMax: 200_000,
   /** SQS receives that hold detached deliveries. They do not count toward the limit of any session. */
-  takesMax: 200_000,
+  receivesMax: 200_000,
   /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
-  takesPerQueueMax: 120_000,
+  receivesPerQueueMax: 120_000,
   /** How long an SQS receive can be repeated by its `requestId`, milliseconds. */
-  takeRepeatMs: 5 * 60 * 1000,
+  receiveRepeatMs: 5 * 60 * 1000,
   /**
    * The opaque settings that an adapter stores with one queue or exchange, bytes of JSON. The first `protocolBytesFree`
    * bytes of each are free. The bytes beyond that count toward `protocolBytesMax`, the limit for the whole cluster.
@@ -85,7 +85,7 @@ export const limits = {
   tokensPerUserMax: 100,
   accessKeysPerUserMax: 10,
   /** Patterns in one permission of a user. */
-  rightPatternsMax: 1_000,
+  permissionPatternsMax: 1_000,
   /** Patterns in the permissions of all users. */
   userPatternsMax: 100_000,
   /** Bindings that lead to one queue. Before machine version 5 the limit is lower. */
@@ -145,8 +145,8 @@ export const limits = {
   transactionMsMax: 15 * 60_000,
   /**
    * Rows of all Kafka transactions together. An open transaction has one row for each partition, each group, each
-   * offset, and each run of messages that is held back for queues or other streams. After the commit, such a run still
-   * counts until it is routed. An offset counts once more for each 256 characters of its metadata.
+   * offset, and each range of messages that is held back for queues or other streams. After the commit, such a range
+   * still counts until it is routed. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
   /**

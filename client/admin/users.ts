@@ -25,7 +25,7 @@ const USERS_VERSION = 4
 /** The machine version that introduced quotas and denied patterns. */
 const QUOTAS_VERSION = 5
 const ACCESS_KEYS_VERSION = 5
-const RIGHTS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
+const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
 
 /** The changes of `admin.setUser`. Fields that are not named stay as they are. */
 export interface UserChanges {
@@ -56,7 +56,7 @@ type Limits = Pick<UserChanges, 'accessKeys' | 'rights' | 'denied' | 'quotas'>
 
 /** Throws MeshError Validation if an access key, a right, a denied pattern or a quota is not valid. */
 export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits): void {
-  rejectUnknown('rights', rights, RIGHTS)
+  rejectUnknown('rights', rights, PERMISSIONS)
   rejectUnknown('denied', denied, Object.keys(patternPermissions))
   rejectUnknown('quotas', quotas, QUOTAS)
   if (accessKeys !== undefined && (typeof accessKeys !== 'object' || Array.isArray(accessKeys))) {

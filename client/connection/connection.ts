@@ -54,7 +54,7 @@ export interface ConnectionCallbacks {
    * A frame has arrived on an attached socket. `isFormer` is true for the socket that the client has moved away from.
    * An error thrown here ends the socket, not the client.
    */
-  receive(frame: Uint8Array, isFormer: boolean): void
+  receive(frame: Uint8Array, isPreviousNode: boolean): void
   /** Pauses all sending. Calls `done` when the responses that only this attachment can give have arrived. */
   pauseSending(done: () => void): void
   /** Resumes sending. `wasHelloSent` is true if another node may have taken the session over. */
@@ -88,7 +88,7 @@ export class Connection {
   #dialer: Dialer | undefined
   /** The socket that is attached, or waits for its welcome. */
   #socket: ServerSocket | undefined
-  readonly #former: DrainingSocket
+  readonly #previous: DrainingSocket
   #handover: Handover | undefined
   /** True if the node is stopping and no other server accepts the client. */
   #isLeaving = false
@@ -121,7 +121,7 @@ export class Connection {
     this.#callbacks = callbacks
     this.#heartbeat = new Heartbeat(clock)
     this.#refusals = new LoginRefusals(settings.servers.length)
-    this.#former = new DrainingSocket(
+    this.#previous = new DrainingSocket(
       clock,
       (frame) => callbacks.receive(frame, true),
       (error) => settings.logger.error('the former node sent a frame that cannot be read', { error }),
@@ -173,7 +173,7 @@ export class Connection {
 
   close(): void {
     this.#endHandover()
-    this.#former.end()
+    this.#previous.end()
     this.#drop('close')
     this.#state = 'closed'
   }
@@ -346,7 +346,7 @@ export class Connection {
 
   #arrived(socket: ServerSocket, welcome: Uint8Array): void {
     this.#heartbeat.stop()
-    this.#former.listenTo(this.#socket!)
+    this.#previous.listenTo(this.#socket!)
     this.#adopt(socket)
     this.#receive(welcome)
   }

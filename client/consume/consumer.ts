@@ -170,7 +170,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     if (this.#incarnation === undefined) return []
     const numbers: number[] = []
     for (const { number, dispatchedMs } of this.#open.values()) if (dispatchedMs !== undefined) numbers.push(number)
-    return mergeRuns([...runsOf(numbers), ...this.#settles.unconfirmed(this.#incarnation)])
+    return mergeRanges([...rangesOf(numbers), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
   openDeliveries(): Iterable<Delivery> {
@@ -317,7 +317,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       .values()
       .map(({ number }) => number)
       .filter((number) => number <= this.#heldUpTo)
-    return mergeRuns([...runsOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
+    return mergeRanges([...rangesOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
   /** Records that a hello was sent. It lists only the deliveries that have arrived so far. */
@@ -503,21 +503,21 @@ function timedOut(): MeshError {
   )
 }
 
-/** Turns ascending numbers into runs of consecutive ones. */
-function runsOf(numbers: Iterable<number>): [first: number, count: number][] {
-  const runs: [number, number][] = []
+/** Turns ascending numbers into ranges of consecutive ones. */
+function rangesOf(numbers: Iterable<number>): [first: number, count: number][] {
+  const ranges: [number, number][] = []
   for (const number of numbers) {
-    const last = runs[runs.length - 1]
+    const last = ranges[ranges.length - 1]
     if (last !== undefined && last[0] + last[1] === number) last[1]++
-    else runs.push([number, 1])
+    else ranges.push([number, 1])
   }
-  return runs
+  return ranges
 }
 
-/** Merges runs, so that the fewest runs cover the same numbers. */
-function mergeRuns(runs: [first: number, count: number][]): [first: number, count: number][] {
+/** Merges ranges, so that the fewest ranges cover the same numbers. */
+function mergeRanges(ranges: [first: number, count: number][]): [first: number, count: number][] {
   const result: [number, number][] = []
-  for (const [first, count] of runs.sort((a, b) => a[0] - b[0])) {
+  for (const [first, count] of ranges.sort((a, b) => a[0] - b[0])) {
     const last = result[result.length - 1]
     if (last !== undefined && first <= last[0] + last[1]) last[1] = Math.max(last[1], first + count - last[0])
     else result.push([first, count])

@@ -1,8 +1,8 @@
 /**
- * Sends the settles of deliveries to the cluster. Settles are batched into runs and frames, kept until the cluster has
- * confirmed them, and resent on each new attachment. A settle is idempotent, since it names the consumer's incarnation
- * and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the outcome `unknown`,
- * because an earlier copy of the same settle may have been applied (trap 40).
+ * Sends the settles of deliveries to the cluster. Settles are batched into ranges and frames, kept until the cluster
+ * has confirmed them, and resent on each new attachment. A settle is idempotent, since it names the consumer's
+ * incarnation and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the outcome
+ * `unknown`, because an earlier copy of the same settle may have been applied (trap 40).
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -243,18 +243,18 @@ export class SettleSender {
     this.sessionLost(error)
   }
 
-  /** The runs of settles of one consumer that are not confirmed. Their deliveries still count as held. */
+  /** The ranges of settles of one consumer that are not confirmed. Their deliveries still count as held. */
   unconfirmed(consumer: number): [first: number, count: number][] {
-    const runs: [number, number][] = []
+    const ranges: [number, number][] = []
     const collect = (items: readonly SettleItem[]) => {
       for (const item of items) {
         if (item.consumer !== consumer || item.count === 0 || staysOpen(item.outcome)) continue
-        runs.push([item.firstDelivery, item.count])
+        ranges.push([item.firstDelivery, item.count])
       }
     }
     for (const { items } of this.#frames.values()) collect(items)
     collect(this.#items)
-    return runs
+    return ranges
   }
 
   /** Resolves when the cluster has confirmed every settle so far, including unsent ones. */
@@ -274,7 +274,7 @@ export class SettleSender {
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
     if (this.#context.machineVersion.isUsable(FAILURES_VERSION)) return settle
     const { consumer, delivery, ms } = settle
-    return { consumer, delivery, outcome: formerOutcomes[outcome] ?? outcome, ms }
+    return { consumer, delivery, outcome: fallbackOutcomes[outcome] ?? outcome, ms }
   }
 
   #encode(tag: number, items: readonly SettleItem[]): Uint8Array {
@@ -304,7 +304,7 @@ export class SettleSender {
 }
 
 /** The outcomes of release 0.1.0 that come closest to newer ones. */
-const formerOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
+const fallbackOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
   [SettleOutcome.postponed]: SettleOutcome.released,
   [SettleOutcome.failed]: SettleOutcome.released,
   [SettleOutcome.kept]: SettleOutcome.extended,

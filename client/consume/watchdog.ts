@@ -46,13 +46,13 @@ export class Watchdog {
   }
 
   #check(): void {
-    const former = this.#observations
+    const previous = this.#observations
     this.#observations = new Map()
     for (const consumer of this.#callbacks.consumers()) {
       if (!consumer.isIdle) continue
       const { lastDelivery } = consumer
-      const observation = former.get(consumer)
-      if (observation?.lastDelivery === lastDelivery) this.#suspect(consumer, observation)
+      const observation = previous.get(consumer)
+      if (observation?.lastDelivery === lastDelivery) this.#probe(consumer, observation)
       this.#observations.set(
         consumer,
         observation?.lastDelivery === lastDelivery ? observation : { lastDelivery, strikes: 0 },
@@ -61,7 +61,7 @@ export class Watchdog {
     this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')
   }
 
-  #suspect(consumer: Consumer, observation: Observation): void {
+  #probe(consumer: Consumer, observation: Observation): void {
     const decide = (ready: number) => {
       // A message that arrived during the query shows that the consumer works.
       const isStalled = ready > 0 && consumer.isIdle && consumer.lastDelivery === observation.lastDelivery

@@ -102,7 +102,7 @@ export class Broadcaster {
     })
     listener.isRegistered = true
     this.#permissions.add({
-      right: 'subscribe',
+      permission: 'subscribe',
       pattern,
       outcome: listener.outcome,
       fail: (error) => void listener.close(error),
@@ -153,10 +153,10 @@ export class Broadcaster {
    * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isFormer` is true for
    * the socket that the client is leaving, of which only the responses to sent broadcasts still count.
    */
-  heard(notices: readonly BroadcastNotice[], isFormer: boolean): void {
+  heard(notices: readonly BroadcastNotice[], isPreviousNode: boolean): void {
     for (const notice of notices) {
-      const [call, listener] = [this.#calls.get(notice[1]), isFormer ? undefined : this.#listeners.get(notice[1])]
-      const answered = isFormer && call?.row[0] !== 'send' ? undefined : call
+      const [call, listener] = [this.#calls.get(notice[1]), isPreviousNode ? undefined : this.#listeners.get(notice[1])]
+      const answered = isPreviousNode && call?.row[0] !== 'send' ? undefined : call
       if (notice[0] === 'message') listener?.take(notice[2], notice[3])
       else if (notice[0] === 'missed') listener?.miss(notice[2])
       else answered?.end(notice[0] === 'done' ? notice[2] : new MeshError(notice[2], notice[3]))

@@ -10,7 +10,7 @@ import type { ClosedPromise } from '../base/closed-promise.ts'
 const POLL_MS = 10_000
 
 interface Watched {
-  readonly right: PatternRight
+  readonly permission: PatternRight
   readonly pattern: string
   readonly outcome: ClosedPromise
   readonly fail: (error: MeshError) => void
@@ -60,14 +60,14 @@ export class PermissionWatch {
     if (observed.length === 0) return
     const { permissions } = (await status(POLL_MS).catch(() => ({}))) as { permissions?: Permissions }
     for (const watched of observed) {
-      const { right, pattern, fail } = watched
+      const { permission, pattern, fail } = watched
       if (permissions === undefined || !this.#watched.has(watched) || allowsAny(permissions, watched)) continue
-      fail(new MeshError('Forbidden', `the user has lost the right '${right}' for '${pattern}'`))
+      fail(new MeshError('Forbidden', `the user has lost the right '${permission}' for '${pattern}'`))
     }
   }
 }
 
-function allowsAny({ rights, denied }: Permissions, { right, pattern }: Watched): boolean {
-  if (denied?.[right]?.some((each) => covers(each, pattern))) return false
-  return rights[right]?.some((each) => overlaps(each, pattern)) === true
+function allowsAny({ rights, denied }: Permissions, { permission, pattern }: Watched): boolean {
+  if (denied?.[permission]?.some((each) => covers(each, pattern))) return false
+  return rights[permission]?.some((each) => overlaps(each, pattern)) === true
 }

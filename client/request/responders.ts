@@ -93,7 +93,7 @@ export class Responders {
       this.lost(responder, error)
       void this.#unlisten(responder, Number.POSITIVE_INFINITY)
     }
-    this.#permissions.add({ right: 'respond', pattern: responder.pattern, outcome: responder.outcome, fail })
+    this.#permissions.add({ permission: 'respond', pattern: responder.pattern, outcome: responder.outcome, fail })
     if (signal !== undefined) {
       const unwatch = onAbort(signal, () => void responder.close())
       responder.outcome.promise.then(unwatch, unwatch)

@@ -43,7 +43,7 @@ export function Users({ route }: PageProps) {
                   <a href={linkTo('users', user.user)}>{user.user}</a>
                 </td>
                 <td class="name minor">{loginsOf(user)}</td>
-                <td class="name">{rightsOf(user)}</td>
+                <td class="name">{permissionsOf(user)}</td>
               </tr>
             ))}
           </Table>
@@ -103,7 +103,7 @@ function loginsOf({ hasPassword, tokens, accessKeys = [] }: UserInfo): string {
   return logins.length === 0 ? 'nothing yet' : logins.join(', ')
 }
 
-function rightsOf({ rights, denied = {} }: UserInfo): string {
+function permissionsOf({ rights, denied = {} }: UserInfo): string {
   const exceptions = Object.entries(denied).map(([right, patterns]) => [`not ${right}`, patterns] as const)
   const texts = [...Object.entries(rights), ...exceptions].flatMap(([right, value]) => {
     if (!Array.isArray(value)) return value === true ? [right] : []

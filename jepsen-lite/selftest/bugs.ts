@@ -167,8 +167,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/delivery/end-delivery.js',
-        find: 'queue.backlog.requeue(run, untilMs, isUndone);',
-        replace: 'for (let i = 0; i < 2; i++)\n        queue.backlog.requeue(run, untilMs, isUndone);',
+        find: 'queue.backlog.requeue(range, untilMs, isUndone);',
+        replace: 'for (let i = 0; i < 2; i++)\n        queue.backlog.requeue(range, untilMs, isUndone);',
       },
     ],
     finder: { workload: 'consumers', nemesis: 'none', seconds: 12, seed: 1 },
@@ -356,11 +356,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: true,
   },
   {
-    name: 'feed that only moves the cursor',
+    name: 'backfill that only moves the cursor',
     rule: 'a group gets every message that its cursor passes, also from a segment',
     edits: [
       {
-        file: 'node/machine/apply/feed.js',
+        file: 'node/machine/apply/backfill.js',
         find: 'kept === 0)',
         replace: 'kept === 0 || from % 7 === 3)',
       },

@@ -27,7 +27,7 @@ const BOUND_TOPIC = 'events.published'
 const UNBOUND_TOPIC = 'appended'
 const SEGMENT_BYTES = [16_384, 32_768, 65_536]
 const GROUPS = ['early', 'late'] as const
-/** The late group holds so few messages that it needs a feed again and again. It must drop none for its length. */
+/** The late group holds so few messages that it needs a backfill again and again. It must drop none for its length. */
 const LATE_LENGTH_MAX = 40
 /** The slot that consumes the late group, after this many of its operations. */
 const LATE_SLOT = 1

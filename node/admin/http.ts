@@ -96,9 +96,9 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return sendError(response, 405, 'Validation', `${path} answers only ${methods.join(' and ')}`)
     }
     const serve = (user: User) => {
-      const requirePermission = (right: Permission, subject?: string) => {
+      const requirePermission = (permission: Permission, subject?: string) => {
         try {
-          access.require(user, right, subject)
+          access.require(user, permission, subject)
           if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
         } catch (error) {
           throw rejectionFor(error, source.knowsUsers())
@@ -132,7 +132,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         response,
         access,
         source,
-        right: changes || publishes ? undefined : 'observe',
+        permission: changes || publishes ? undefined : 'observe',
         serve,
       })
   }
@@ -144,18 +144,18 @@ interface GuardedCall {
   readonly access: Access
   readonly source: AdminSource
   /** The permission that the route needs. Undefined if `serve` checks the permission itself. */
-  readonly right: Permission | undefined
+  readonly permission: Permission | undefined
   readonly serve: (user: User) => void | Promise<void>
 }
 
 /** Responds with 401 if the caller is not authenticated, and with 403 if the caller lacks the permission. */
-async function serveCaller({ request, response, access, source, right, serve }: GuardedCall): Promise<void> {
+async function serveCaller({ request, response, access, source, permission, serve }: GuardedCall): Promise<void> {
   // Readiness is read first, because the node may catch up while the password is checked against outdated users.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {
     user = await callerOf(request, access)
-    if (right !== undefined) access.require(user, right)
+    if (permission !== undefined) access.require(user, permission)
   } catch (thrown) {
     const error = rejectionFor(thrown, readiness)
     if (!(error instanceof MeshError)) throw error

@@ -12,7 +12,7 @@ export interface PageInfo {
   readonly version: string
 }
 
-export interface Page {
+export interface HtmlPage {
   readonly contentType: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
@@ -32,7 +32,7 @@ const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`
 
 /** `info` is undefined if the request may not read /status. */
-export function renderPage(accept: string | undefined, info: PageInfo | undefined): Page {
+export function renderPage(accept: string | undefined, info: PageInfo | undefined): HtmlPage {
   const title = info === undefined ? 'meshmq' : `meshmq ${info.version}, node ${info.node}`
   const access = info === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []
   const headers = { Vary: 'Accept', 'Content-Security-Policy': policy, 'Referrer-Policy': 'no-referrer' }

@@ -211,7 +211,7 @@ export class Access {
    * Whether the user has the right: for a topic, for the name of a queue, or for everything that a pattern matches.
    * Without a subject: for any at all.
    */
-  may(user: User | undefined, right: Permission, subject?: string): boolean {
+  may(user: User | undefined, permission: Permission, subject?: string): boolean {
     switch (user?.kind) {
       case undefined:
         return false
@@ -220,7 +220,7 @@ export class Access {
       case 'tokenHolder':
         return true
       case 'user':
-        return isAllowed(this.#users.get(user.name), right, subject)
+        return isAllowed(this.#users.get(user.name), permission, subject)
     }
   }
 
@@ -230,8 +230,9 @@ export class Access {
   }
 
   /** Throws MeshError Forbidden, which names the right, if the user does not have it. */
-  require(user: User, right: Permission, subject?: string): void {
-    if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingPermission(user.name, right, subject))
+  require(user: User, permission: Permission, subject?: string): void {
+    if (!this.may(user, permission, subject))
+      throw new MeshError('Forbidden', missingPermission(user.name, permission, subject))
   }
 
   /** Writes an audit log line about a request of the user to this node. */

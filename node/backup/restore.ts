@@ -138,9 +138,9 @@ async function openBackup(source: RestoreOptions['file'], scratch: string): Prom
 }
 
 async function readBeginning(stream: BackupStream, { cluster, id, group }: RestoreOptions): Promise<Beginning> {
-  const { info, hash, membership: former, state } = await readContents(stream, group.id)
+  const { info, hash, membership: previous, state } = await readContents(stream, group.id)
   if (state === undefined) {
-    const what = `the backup has machine version ${former.machineVersion}, which this program does not know: install the release that made it`
+    const what = `the backup has machine version ${previous.machineVersion}, which this program does not know: install the release that made it`
     throw new BackupFileError(stream.name, what, 'UnknownFormat')
   }
   const { machine } = state
@@ -153,11 +153,11 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
   const origin = hash.update(JSON.stringify(members)).digest()
   const derive = (what: string) =>
     createHash('sha256').update(origin).update(what).digest('base64url').slice(0, ID_CHARS)
-  const label = clusterLabel(former.clusterId)
+  const label = clusterLabel(previous.clusterId)
   const rest = derive('cluster')
   const clusterId = label === undefined ? rest : labelledClusterId(label, rest)
   const voters = members.map(([name]) => ({ id: name, incarnation: derive(`member ${name}`) }))
-  const { machineVersion } = former
+  const { machineVersion } = previous
   const data = encodeMembership({
     clusterId,
     voters,

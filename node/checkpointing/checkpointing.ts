@@ -107,7 +107,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       segments,
       references: () => this.#checkpointer.references,
       appliedIndex: () => driver.status().appliedIndex,
-      lacking: (indexes) => this.#lacking(indexes),
+      missing: (indexes) => this.#missing(indexes),
       send: (to, response) => void mesh.sendFetchResponse(to, response),
       onDamaged: (error) => {
         logger.error('the checkpoint is damaged: a new one is made', { error })
@@ -274,7 +274,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
    * and, while it installs a checkpoint, missing entries that it has not applied. It will not get those through the
    * log.
    */
-  async #lacking(indexes: readonly LogIndex[]): Promise<LogIndex[]> {
+  async #missing(indexes: readonly LogIndex[]): Promise<LogIndex[]> {
     const { driver, log } = this.#options
     const { appliedIndex } = driver.status()
     const missing = await log.missing(indexes, appliedIndex)

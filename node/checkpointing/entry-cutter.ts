@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex } from '../../raft/index.ts'
-import { compactEntry, LiveMessages, normalizeRuns, type Range } from '../machine/index.ts'
+import { compactEntry, LiveMessages, normalizeRanges, type Range } from '../machine/index.ts'
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
@@ -20,18 +20,18 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
   }
   const messages = (index: LogIndex): readonly Range[] => {
     const found = all.flatMap((references) => references.messages(index))
-    return all.length === 1 ? found : normalizeRuns(found)
+    return all.length === 1 ? found : normalizeRanges(found)
   }
   return {
     needed(index) {
-      const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, run) => sum + run[1], 0)
+      const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, range) => sum + range[1], 0)
       // A count of 0 means that these checkpoints do not list the entry, because it was retained later. Keep it whole.
       return needed === 0 ? undefined : needed
     },
     cut(entry) {
-      const runs = messages(entry.index)
-      if (runs.length === 0) return entry
-      const data = compactEntry(entry.data, runs)
+      const ranges = messages(entry.index)
+      if (ranges.length === 0) return entry
+      const data = compactEntry(entry.data, ranges)
       return data === entry.data ? entry : { ...entry, data }
     },
   }

@@ -30,7 +30,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
   readonly appliedIndex: () => LogIndex
   /** Resolves with those of the entries that this node has lost. Without it, the node reports none. */
-  readonly lacking?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
+  readonly missing?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
   /** Drops the answer when there is no link to the peer, or its send buffer is full. The peer retries. */
   readonly send: (to: string, response: FetchResponse) => void
   /** Called when a chunk of the current checkpoint is damaged, which makes the checkpoint unusable. */
@@ -101,12 +101,12 @@ export class InstallSource {
     if (query.what === 'incomplete') return Promise.resolve({ ...query, segments: this.#options.segments.incomplete })
     const pin = this.#pins.get(from)
     if (pin !== undefined) pin.lastUseMs = this.#options.clock.now()
-    if (query.what === 'lacks') return this.#lacks(query.indexes)
+    if (query.what === 'lacks') return this.#answerMissing(query.indexes)
     return query.what === 'pages' ? this.#options.segments.answer(query) : this.#entries(query.indexes)
   }
 
-  async #lacks(asked: readonly LogIndex[]): Promise<FetchAnswer> {
-    const indexes = (await this.#options.lacking?.(asked)) ?? []
+  async #answerMissing(asked: readonly LogIndex[]): Promise<FetchAnswer> {
+    const indexes = (await this.#options.missing?.(asked)) ?? []
     return { what: 'lacks', appliedIndex: this.#options.appliedIndex(), indexes }
   }
 
@@ -164,8 +164,8 @@ export class InstallSource {
     let covered = 0
     while (covered < indexes.length) {
       // Read ahead only if the next index is wanted too, because the entries of old messages lie far apart on disk.
-      const isRun = indexes[covered + 1] === indexes[covered]! + 1
-      const read = await this.#read(indexes[covered]!, isRun ? FETCH_BYTES_MAX - bytes : 1)
+      const isRange = indexes[covered + 1] === indexes[covered]! + 1
+      const read = await this.#read(indexes[covered]!, isRange ? FETCH_BYTES_MAX - bytes : 1)
       // No entry from here on is held.
       if (read.length === 0) covered = indexes.length
       for (const entry of read) {

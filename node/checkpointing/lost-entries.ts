@@ -40,15 +40,15 @@ export async function findLost(
   let lost = missing.filter((index) => ofStreams?.has(index))
   let asOf = 0
   for (const peer of others) {
-    const lacking = new Set<LogIndex>()
+    const missingAtPeer = new Set<LogIndex>()
     for (let from = 0; from < lost.length; from += FETCH_INDEXES_MAX) {
       const indexes = lost.slice(from, from + FETCH_INDEXES_MAX)
       const answer = await client.request(peer, { what: 'lacks', indexes }, signal, TRIES_MAX)
       if (answer?.what !== 'lacks') break
-      for (const index of answer.indexes) lacking.add(index)
+      for (const index of answer.indexes) missingAtPeer.add(index)
       asOf = Math.max(asOf, answer.appliedIndex)
     }
-    lost = lost.filter((index) => lacking.has(index))
+    lost = lost.filter((index) => missingAtPeer.has(index))
   }
   return { indexes: new Set(lost), asOf }
 }

@@ -35,7 +35,7 @@ import { Replica } from '../replica/replica.ts'
 import { Broadcasts } from '../requests/broadcast/broadcasts.ts'
 import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
-import { Feeder } from '../streams/feeder.ts'
+import { Backfiller } from '../streams/backfiller.ts'
 import { StreamSegments } from '../streams/segments.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
@@ -52,7 +52,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly replica: Replica
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
-  readonly feeder: Feeder
+  readonly backfiller: Backfiller
   readonly #bodies: BodyReader
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
@@ -97,7 +97,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
     })
     this.segments = this.#makeSegments()
-    this.feeder = this.#makeFeeder()
+    this.backfiller = this.#makeBackfiller()
     this.checkpointing = this.#makeCheckpointing()
     this.#bodies = new BodyReader(this.checkpointing.entries, this.#onFatal)
     this.backups = this.#makeBackups()
@@ -183,9 +183,9 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeFeeder(): Feeder {
+  #makeBackfiller(): Backfiller {
     const { machine, proposer } = this.replica
-    return new Feeder({
+    return new Backfiller({
       clock: this.#options.clock,
       group: GROUP.id,
       machine,

@@ -151,7 +151,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
     const { missing } = this.#options.segments.pages.counts
     if (missing > 0) warnings.push(`${missing} segments of streams lack pages, which are not restored from a peer yet`)
-    if (this.#options.segments.pages.lacksSpace) {
+    if (this.#options.segments.pages.isOutOfSpace) {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }
     if (this.#options.segments.hasWrongSizes) {
@@ -324,7 +324,7 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
       appended: partitions.reduce((sum, { next }) => sum + next, 0),
       ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
     }))
-  const { delayedRuns, segments, pages } = machine.streams.totals
+  const { delayedRanges, segments, pages } = machine.streams.totals
   const groups = Array.from(
     machine.streamGroups.stats(),
     ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {
@@ -342,7 +342,7 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
     all,
     groups,
     consumerGroups: consumerGroupMetrics(machine, nowMs),
-    delayedBatches: delayedRuns,
+    delayedBatches: delayedRanges,
     waitingDeadLetters: machine.streams.deadLetters.count,
     segments,
     segmentBytes: pages * PAGE_BYTES,

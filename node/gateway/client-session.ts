@@ -132,13 +132,13 @@ export class ClientSession {
   }
 
   /** Whether the user has the permission now (node/auth/access.ts). */
-  may(right: Permission, subject?: string): boolean {
-    return this.#options.access.may(this.user, right, subject)
+  may(permission: Permission, subject?: string): boolean {
+    return this.#options.access.may(this.user, permission, subject)
   }
 
   /** Throws MeshError Forbidden unless the user has the permission. */
-  require(right: Permission, subject?: string): void {
-    this.#options.access.require(this.user, right, subject)
+  require(permission: Permission, subject?: string): void {
+    this.#options.access.require(this.user, permission, subject)
   }
 
   /** Throws MeshError on a frame that is not allowed. The caller then closes the socket. */
@@ -218,8 +218,8 @@ export class ClientSession {
   }
 
   #logFrameBytesMax(kind: number): number {
-    const takesLarge = isPublishKind(kind) && this.#options.machineVersion() > FIRST_MACHINE_VERSION
-    return takesLarge ? limits.frameBytesMax : limits.smallFrameBytesMax
+    const acceptsLarge = isPublishKind(kind) && this.#options.machineVersion() > FIRST_MACHINE_VERSION
+    return acceptsLarge ? limits.frameBytesMax : limits.smallFrameBytesMax
   }
 
   /** Performs an effect that the state machine has addressed to this attachment of the session. */
@@ -284,7 +284,7 @@ export class ClientSession {
   }
 
   /** Whether the client accepts a frame of this size. */
-  takes({ length }: Uint8Array): boolean {
+  accepts({ length }: Uint8Array): boolean {
     return length <= this.#options.clientFrameBytesMax
   }
 
@@ -306,7 +306,7 @@ export class ClientSession {
   }
 
   /** Whether a request can be sent to this client now. */
-  get takesRequests(): boolean {
+  get acceptsRequests(): boolean {
     return this.socket.open && !this.#isLeaving && !this.congested
   }
 

@@ -1,5 +1,5 @@
 /**
- * Reads dead letters from the log, and builds the feed frames that copy them into a stream together with their
+ * Reads dead letters from the log, and builds the backfill frames that copy them into a stream together with their
  * dead-letter records.
  */
 import type { Clock, Entry } from '../../raft/index.ts'
@@ -9,7 +9,7 @@ import {
   type CopyPlan,
   DEAD_LETTER_COPIES_MAX,
   DEAD_LETTER_RECORDS_MAX,
-  encodeFeedFrame,
+  encodeBackfillFrame,
   envelopeDestination,
 } from '../machine/index.ts'
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
@@ -41,7 +41,7 @@ export class DeadLetterCopies {
     for (const letter of plan.letters) {
       const delivery = await this.#read(letter)
       if (delivery === 'late') break
-      const feed = {
+      const backfill = {
         queue: plan.stream,
         revision: 0,
         partition: 0,
@@ -49,7 +49,7 @@ export class DeadLetterCopies {
         next: letter.orderNumber,
         missed: 0,
       }
-      frames.push(encodeFeedFrame(group, feed, delivery && copyOf(plan, letter, delivery)))
+      frames.push(encodeBackfillFrame(group, backfill, delivery && copyOf(plan, letter, delivery)))
       bytes += frames.at(-1)!.length
       if (bytes >= bytesMax) break
     }
@@ -97,7 +97,7 @@ function copyOf(
   { groups }: CopyPlan,
   { metadata }: Letter,
   delivery: OutgoingDelivery,
-): Parameters<typeof encodeFeedFrame>[2] {
+): Parameters<typeof encodeBackfillFrame>[2] {
   const { session, sequence, wallMs, topic, exchange, key, priority } = delivery
   const previous = historyOf(delivery.message)
   const deaths = allDeaths(delivery.message, delivery.deaths!)

@@ -16,6 +16,6 @@ export function withDispatchTopic(
 ): OutgoingDelivery {
   const queue = queues.queueOf(consumer)
   if (queue === undefined || queues.isBound(queue, delivery.topic)) return delivery
-  const former = delivery.deaths?.find((death) => death.queue === queue)?.topic
-  return { ...delivery, dispatchTopic: former !== undefined && queues.isBound(queue, former) ? former : queue }
+  const previous = delivery.deaths?.find((death) => death.queue === queue)?.topic
+  return { ...delivery, dispatchTopic: previous !== undefined && queues.isBound(queue, previous) ? previous : queue }
 }

@@ -7,7 +7,7 @@ import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
 /** The maximum number of ranges of held deliveries in one hello, over all consumers. */
-const HELD_RUNS_MAX = 65_536
+const HELD_RANGES_MAX = 65_536
 
 const hello = z.object({
   name: z.string().max(limits.nameBytesMax).optional(),
@@ -73,13 +73,13 @@ function decodeMap(frame: Uint8Array): Record<string, unknown> {
 function readHeld(value: unknown): HeldDeliveries[] {
   if (value === undefined) return []
   if (!Array.isArray(value) || value.length > limits.consumersPerSessionMax) throw heldProblem()
-  let runs = 0
+  let ranges = 0
   for (const item of value as readonly Partial<HeldDeliveries>[]) {
     if (typeof item !== 'object' || item === null || !isId(item.consumer) || !Array.isArray(item.runs)) {
       throw heldProblem()
     }
-    runs += item.runs.length
-    if (runs > HELD_RUNS_MAX || !item.runs.every(isRun)) throw heldProblem()
+    ranges += item.runs.length
+    if (ranges > HELD_RANGES_MAX || !item.runs.every(isRange)) throw heldProblem()
   }
   return value as HeldDeliveries[]
 }
@@ -88,8 +88,8 @@ function heldProblem(): MeshError {
   return new MeshError('Protocol', 'hello: the held deliveries are invalid or too many')
 }
 
-function isRun(run: unknown): boolean {
-  return Array.isArray(run) && run.length === 2 && isId(run[0]) && isId(run[1]) && run[1] > 0
+function isRange(range: unknown): boolean {
+  return Array.isArray(range) && range.length === 2 && isId(range[0]) && isId(range[1]) && range[1] > 0
 }
 
 function isId(value: unknown): value is number {

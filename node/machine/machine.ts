@@ -128,7 +128,7 @@ export class Machine {
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
-    const changesKeyOrder = state.rules.takesIgnoreKeyOrder && !previous.takesIgnoreKeyOrder
+    const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder
     for (const queue of state.queues.values()) {
       applyTtl(state, queue)
       if (changesKeyOrder) queue.predatesUnorderedReceives = queue.settings.perKey === undefined

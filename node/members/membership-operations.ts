@@ -151,11 +151,11 @@ export class MembershipOperations {
     const ids = new Set([...voters, ...learners].map((member) => member.id))
     if (!ids.delete(id)) return
     const counts = await Promise.all([...ids].map(incompleteOn))
-    const lacking = [...ids].flatMap((each, i) => (counts[i]! > 0 ? [`'${each}' lacks pages in ${counts[i]}`] : []))
-    if (lacking.length === 0) return
+    const missing = [...ids].flatMap((each, i) => (counts[i]! > 0 ? [`'${each}' lacks pages in ${counts[i]}`] : []))
+    if (missing.length === 0) return
     throw new MeshError(
       'Precondition',
-      `${lacking.join(' and ')} of the segments of streams, and '${id}' may have the only copy: start all members and ` +
+      `${missing.join(' and ')} of the segments of streams, and '${id}' may have the only copy: start all members and ` +
         `try again when the pages are fetched. If '${id}' is gone for good, remove it with --accept-loss`,
     )
   }

@@ -215,7 +215,7 @@ export class MessageReader {
     return {
       session: logHeader.session(view, at),
       sequence: logHeader.sequence(view, at) + i,
-      wallMs: logHeader.kind(view, at) === FrameKind.feed ? lastOfTrailer(view, at) : entryWallMs(view),
+      wallMs: logHeader.kind(view, at) === FrameKind.backfill ? lastOfTrailer(view, at) : entryWallMs(view),
       topic,
       attempt,
       message: messages.message(row),

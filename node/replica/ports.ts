@@ -10,7 +10,7 @@ export interface ReplicaNode {
   readonly requests: SessionWatcher
   readonly checkpointing: CheckpointKeeper
   readonly segments: SealWriter
-  readonly feeder: GroupFeeder
+  readonly backfiller: GroupBackfiller
   readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
@@ -53,12 +53,12 @@ export interface SealWriter {
   readonly isBehind: boolean
 }
 
-/** `Feeder`: backfills the groups of streams, by proposing feed frames with messages from segments. */
-export interface GroupFeeder {
+/** `Backfiller`: backfills the groups of streams, by proposing backfill frames with messages from segments. */
+export interface GroupBackfiller {
   /** Called when this node is the leader and its machine has caught up. */
   start(): void
   stop(): void
-  /** Checks all groups for feed frames that were proposed but have had no effect. Call about once a second. */
+  /** Checks all groups for backfill frames that were proposed but have had no effect. Call about once a second. */
   check(): void
   /** Called when the group with this id has changed. */
   wake(id: number): void

@@ -165,7 +165,7 @@ export class Replica implements StateMachine {
       this.#clusterClock.refresh()
       this.proposer.checkClock()
       this.#schedules.check()
-      this.#node.feeder.check()
+      this.#node.backfiller.check()
       this.driver.shrinkCache()
     })
   }
@@ -268,7 +268,7 @@ export class Replica implements StateMachine {
     this.#failureDetector.stop()
     this.coordinator.stop()
     this.#schedules.stop()
-    this.#node.feeder.stop()
+    this.#node.backfiller.stop()
     this.proposer.end()
     this.driver.stop()
   }
@@ -358,20 +358,20 @@ export class Replica implements StateMachine {
   }
 
   onRoleChange(change: RoleChange): void {
-    const former = this.#role
+    const previous = this.#role
     this.#role = change
     if (change.role === 'leader') this.proposer.lead()
     else this.proposer.end()
-    if (change.leader !== former.leader || change.term !== former.term) this.router.lead(change.leader)
-    if (change.established && !former.established) {
+    if (change.leader !== previous.leader || change.term !== previous.term) this.router.lead(change.leader)
+    if (change.established && !previous.established) {
       this.#clusterClock.refresh()
       this.proposer.begin(this.machine)
       this.#watchTimers()
       this.#failureDetector.start()
     } else if (!change.established) this.#failureDetector.stop()
-    for (const task of [this.#schedules, this.#node.feeder]) {
+    for (const task of [this.#schedules, this.#node.backfiller]) {
       if (change.role !== 'leader' || !change.established) task.stop()
-      else if (!former.established) task.start()
+      else if (!previous.established) task.start()
     }
     this.#node.checkpointing.leaderChanged(change.leader)
     this.#node.readiness.onRole(change)
@@ -398,7 +398,7 @@ export class Replica implements StateMachine {
     gateway.perform(effect)
     requests.perform(effect)
     if (effect.type === 'seal') this.#node.segments.seal(effect)
-    if (effect.type === 'feedable') this.#node.feeder.wake(effect.queue)
+    if (effect.type === 'feedable') this.#node.backfiller.wake(effect.queue)
     if (effect.type === 'consumerGroupChanged') this.coordinator.wake(effect.group)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)

@@ -165,10 +165,10 @@ export class Router implements FrameSender {
   submitSettle(session: number, tag: number, frame: Uint8Array): void {
     const settles = this.#sessions.get(session)?.settles
     if (settles === undefined) return
-    const former = settles.get(tag)
+    const previous = settles.get(tag)
     settles.delete(tag)
     settles.set(tag, frame)
-    this.#account(frame.length - (former?.length ?? 0))
+    this.#account(frame.length - (previous?.length ?? 0))
     this.#send(frame)
   }
 

@@ -92,9 +92,9 @@ function drainList(
 }
 
 /**
- * Returns the session within which a frame keeps its order. Node commands belong to no session. All feed frames are
+ * Returns the session within which a frame keeps its order. Node commands belong to no session. All backfill frames are
  * treated as one session of their own.
  */
 function sessionOf(frame: Uint8Array): number {
-  return frame[0] === FrameKind.feed ? -1 : logHeader.session(viewOf(frame), 0)
+  return frame[0] === FrameKind.backfill ? -1 : logHeader.session(viewOf(frame), 0)
 }

@@ -64,9 +64,9 @@ export class Outgoing {
     const replies = this.#replies
     this.#replies = new Map()
     for (const [node, all] of replies) {
-      const takesReplies = handover.stageOf(node) < 2
+      const acceptsReplies = handover.stageOf(node) < 2
       for (const rows of splitIntoFrames(all, replyBytes)) {
-        if (!takesReplies || !mesh.sendReplies(node, rows)) for (const row of rows) unsent.unsentReply(node, row)
+        if (!acceptsReplies || !mesh.sendReplies(node, rows)) for (const row of rows) unsent.unsentReply(node, row)
       }
     }
   }

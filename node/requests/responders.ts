@@ -54,7 +54,7 @@ export class Responders {
     const { picker, clock, gateway, machine, node, out, requests, parked } = this.#options
     const session = gateway.session(responder)
     // A client whose responder for a topic was cancelled gets no more requests on that topic.
-    if (session?.takesRequests && picker.responds(responder, topic)) {
+    if (session?.acceptsRequests && picker.responds(responder, topic)) {
       session.requested([writeToken({ node: origin, requester, request: request.request, nonce }), topic, message])
       return
     }

@@ -200,7 +200,7 @@ export class Compaction {
     for (const { sequence, bytes } of catalog.before(end)) {
       const { log, retained } = uses.get(sequence) ?? { log: 0, retained: 0 }
       const needed = retained - (this.#cutting?.estimate.savedIn(sequence) ?? 0)
-      const isSparse = needed < bytes * SPARSE_SHARE || catalog.isSuspect(sequence)
+      const isSparse = needed < bytes * SPARSE_SHARE || catalog.precedesDamage(sequence)
       if (log === 0 && isSparse) shares.set(sequence, needed / bytes)
     }
     const shareOf = (sequence: number): number => shares.get(sequence) as number
@@ -288,7 +288,7 @@ function nextPiece(rows: Iterator<Row | undefined>, bytesMin: number): Piece {
       segments++
       continue
     }
-    const place = row.log.held.retainedPlace(row.index)
+    const place = row.log.held.retainedLocation(row.index)
     if (place?.sequence !== row.sequence) continue
     bytes += RECORD_HEADER_BYTES + place.bodyBytes
     const placement = places.get(row.log) ?? new PlacementBuilder()

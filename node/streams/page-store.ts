@@ -71,7 +71,7 @@ export class PageStore {
   /** For each file, the number of leading pages that are either synced on this node or queued for repair. */
   readonly #written = new Map<string, number>()
   readonly #missing = new Map<string, Missing>()
-  /** The files that have lost pages or runs. */
+  /** The files that have lost pages or ranges. */
   readonly #lost = new Set<string>()
   /** The files whose last write was refused for lack of space. */
   readonly #refused = new Set<string>()
@@ -89,7 +89,7 @@ export class PageStore {
   }
 
   /** Whether pages wait for disk space. */
-  get lacksSpace(): boolean {
+  get isOutOfSpace(): boolean {
     return this.#refused.size > 0
   }
 
@@ -176,7 +176,7 @@ export class PageStore {
   }
 
   /** Reports that the file has records with the flag "lost". Only the first call for a file is logged. */
-  markLostRuns(name: string): void {
+  markLostRanges(name: string): void {
     if (this.#lost.has(name) || !this.has(name)) return
     this.#lost.add(name)
     this.#options.logger.error('messages of a stream were damaged in the log when they were sealed, and are lost', {
@@ -201,7 +201,7 @@ export class PageStore {
       if (bytes === undefined) continue
       const attempt = () => this.#tryWrite(name, page * PAGE_BYTES, bytes, allBytes)
       if ((await attempt()) || ((await reclaim()) && (await attempt())) || !this.has(name)) continue
-      if (!this.lacksSpace) logger.error('segments of streams wait for disk space', { name })
+      if (!this.isOutOfSpace) logger.error('segments of streams wait for disk space', { name })
       this.#refused.add(name)
       return false
     }

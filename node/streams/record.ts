@@ -1,5 +1,5 @@
 /**
- * A record in a segment file holds one run of messages (node/machine/stream/tail.ts). A record has no log index or
+ * A record in a segment file holds one range of messages (node/machine/stream/tail.ts). A record has no log index or
  * term, so it is valid in any cluster.
  *
  *      0 u32 bytes of the record   4 u16 count   6 u8 flags   7 u8 priority   8 f64 first offset
@@ -19,7 +19,7 @@ import {
   MESSAGE_HEADER_BYTES,
   PREVIOUS_BYTES,
   RECORD_HEADER_BYTES,
-  type StreamRun,
+  type StreamRange,
 } from '../machine/index.ts'
 
 const HAS_EXCHANGE = 1
@@ -35,20 +35,20 @@ const HAS_ID = 64
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** The publish that a run came from. A message's id consists of the publisher's session and the sequence number. */
+/** The publish that a range came from. A message's id consists of the publisher's session and the sequence number. */
 export interface Origin {
   readonly session: number
   readonly sequence: number
   readonly publishedMs: number
 }
 
-/** Locates the messages of a run in the log: their publish frame, and the row of the first message in that frame. */
+/** Locates the messages of a range in the log: their publish frame, and the row of the first message in that frame. */
 export interface LoggedMessages extends Origin {
   readonly frame: PublishFrame
   readonly row: number
 }
 
-export interface StoredRun extends Origin {
+export interface StoredRange extends Origin {
   readonly offset: number
   readonly count: number
   readonly wallMs: number
@@ -61,41 +61,41 @@ export interface StoredRun extends Origin {
 }
 
 /** Encodes the part of a record that precedes its messages. Without `logged`, the record gets the flag "lost". */
-export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefined): Uint8Array {
-  const { topic, exchange, key, priority, idBase } = run.envelope
+export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | undefined): Uint8Array {
+  const { topic, exchange, key, priority, idBase } = range.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
   const textsEnd = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
-  const idsAt = textsEnd + (run.previous === undefined ? 0 : PREVIOUS_BYTES)
+  const idsAt = textsEnd + (range.previous === undefined ? 0 : PREVIOUS_BYTES)
   const sizesAt = idsAt + (idBase === undefined ? 0 : ID_BYTES)
-  const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * run.count)
+  const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * range.count)
   const flag = (value: unknown, bit: number) => (value === undefined ? 0 : bit)
-  head.writeUInt32LE(head.length + run.bytes, 0)
-  head.writeUInt16LE(run.count, 4)
+  head.writeUInt32LE(head.length + range.bytes, 0)
+  head.writeUInt16LE(range.count, 4)
   head[6] =
     flag(exchange, HAS_EXCHANGE) +
     flag(key, HAS_KEY) +
     flag(priority, HAS_PRIORITY) +
-    (isMarker(run) ? IS_MARKER : logged ? 0 : IS_LOST) +
-    flag(run.previous, HAS_PREVIOUS) +
+    (isMarker(range) ? IS_MARKER : logged ? 0 : IS_LOST) +
+    flag(range.previous, HAS_PREVIOUS) +
     flag(idBase, HAS_ID)
   head[7] = priority ?? 0
-  head.writeDoubleLE(run.offset, 8)
+  head.writeDoubleLE(range.offset, 8)
   head.writeDoubleLE(logged?.session ?? 0, 16)
   head.writeDoubleLE(logged?.sequence ?? 0, 24)
   head.writeDoubleLE(logged?.publishedMs ?? 0, 32)
-  head.writeDoubleLE(run.wallMs, 40)
-  head.writeDoubleLE(run.timestampMs, 48)
+  head.writeDoubleLE(range.wallMs, 40)
+  head.writeDoubleLE(range.timestampMs, 48)
   for (let i = 0, at = RECORD_HEADER_BYTES; i < texts.length; at += texts[i++]!.length) {
     head.writeUInt16LE(texts[i]!.length, TEXT_LENGTHS_AT + 2 * i)
     writeText(head, at, texts[i]!)
   }
-  if (run.previous !== undefined) head.writeDoubleLE(run.previous, textsEnd)
+  if (range.previous !== undefined) head.writeDoubleLE(range.previous, textsEnd)
   if (idBase !== undefined) {
-    const id = idAt(run, run.offset)
+    const id = idAt(range, range.offset)
     head.writeBigUInt64LE(BigInt.asUintN(64, id), idsAt)
     head.writeBigUInt64LE(id >> 64n, idsAt + ID_BYTES / 2)
   }
-  for (let i = 0; i < run.count; i++) {
+  for (let i = 0; i < range.count; i++) {
     head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
   }
   return head
@@ -140,7 +140,7 @@ export class RecordReader {
     this.#at += this.length
   }
 
-  read(): StoredRun {
+  read(): StoredRange {
     const [view, start] = [this.#view, this.#at]
     const [count, flags] = [view.getUint16(start + 4, true), view.getUint8(start + 6)]
     let at = start + RECORD_HEADER_BYTES

@@ -26,7 +26,7 @@ export interface ScrubberOptions {
   readonly random: () => number
   readonly machine: Pick<Machine, 'streams' | 'appliedIndex'>
   readonly log: Pick<GroupLog, 'verify'>
-  readonly pages: Pick<PageStore, 'read' | 'writtenOf' | 'markIntact' | 'markLostRuns'>
+  readonly pages: Pick<PageStore, 'read' | 'writtenOf' | 'markIntact' | 'markLostRanges'>
   readonly signal: AbortSignal
 }
 
@@ -67,7 +67,7 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     page += count
     await pause(clock, (1_000 * count * PAGE_BYTES) / BYTES_PER_SECOND, signal)
   }
-  if (lost.count > 0) pages.markLostRuns(segment.name)
+  if (lost.count > 0) pages.markLostRanges(segment.name)
   // A seal may have added pages meanwhile, which this round has not checked.
   else if (isIntact && page >= Math.max(segment.pages, pages.writtenOf(segment.name))) pages.markIntact(segment.name)
 }

@@ -14,7 +14,7 @@ import {
   recordBytesOf,
   type Seal,
   StoredFrame,
-  type StreamRun,
+  type StreamRange,
 } from '../machine/index.ts'
 import { BodyReader, type EntrySource } from '../replica/body-reader.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
@@ -26,8 +26,8 @@ import { writtenRecord } from './written-record.ts'
 /** The most pages that are buffered for one seal, and for all seals of a pass together. */
 const BUFFER_PAGES_MAX = 256
 const ALL_BUFFER_PAGES = 8_192
-/** How many runs are written between two checks of the time slice. */
-const RUNS_PER_CHECK = 256
+/** How many ranges are written between two checks of the time slice. */
+const RANGES_PER_CHECK = 256
 
 export interface SealSource {
   readonly clock: Pick<Clock, 'now' | 'defer'>
@@ -36,16 +36,18 @@ export interface SealSource {
   readonly isAlone: () => boolean
   readonly files: Pick<StreamFiles, 'read'>
   readonly peers?: Pick<PeerEntries, 'find'>
-  /** Called if a run's size differs from the size that the machine counted, which is a bug. Its pages get no bytes. */
-  readonly onWrongSize?: (seal: Seal, run: StreamRun) => void
-  /** Called when a run of this seal is marked as lost. */
+  /**
+   * Called if a range's size differs from the size that the machine counted, which is a bug. Its pages get no bytes.
+   */
+  readonly onWrongSize?: (seal: Seal, range: StreamRange) => void
+  /** Called when a range of this seal is marked as lost. */
   readonly onLost?: (seal: Seal) => void
 }
 
 /**
- * Yields each page of the seals once. A run that is missing from the log is recovered from the segment file or from a
- * peer. If that fails, the pages that contain a part of the run are yielded without bytes. A single-node cluster marks
- * the run as lost instead, which saves the other runs in those pages.
+ * Yields each page of the seals once. A range that is missing from the log is recovered from the segment file or from a
+ * peer. If that fails, the pages that contain a part of the range are yielded without bytes. A single-node cluster
+ * marks the range as lost instead, which saves the other ranges in those pages.
  *
  * The caller must make each range durable before it writes the next range. Rejects if the disk cannot be read.
  */
@@ -55,13 +57,13 @@ export async function* sealPages(seals: readonly Seal[], source: SealSource): As
   const log = new LogWindow(source.entries)
   const slice = new TimeSlice(clock)
   let jobs = seals.map((seal) => new SealJob(seal, bufferPages, source))
-  for (let written = 0; jobs.length > 0; jobs = jobs.filter(({ run }) => run !== undefined)) {
-    await log.moveTo(jobs.reduce((lowest, { run }) => Math.min(lowest, run!.index), Number.POSITIVE_INFINITY))
+  for (let written = 0; jobs.length > 0; jobs = jobs.filter(({ range }) => range !== undefined)) {
+    await log.moveTo(jobs.reduce((lowest, { range }) => Math.min(lowest, range!.index), Number.POSITIVE_INFINITY))
     for (const job of jobs) {
-      while (job.run !== undefined && log.covers(job.run.index)) {
-        const pages = job.write(log.find(job.run) ?? (await job.recover(log)))
+      while (job.range !== undefined && log.covers(job.range.index)) {
+        const pages = job.write(log.find(job.range) ?? (await job.recover(log)))
         if (pages.length > 0) yield* job.isOverTornRecord ? pages.flatMap(singlePages) : pages
-        if (++written % RUNS_PER_CHECK !== 0 || !slice.isOver) continue
+        if (++written % RANGES_PER_CHECK !== 0 || !slice.isOver) continue
         await nextTurn(clock)
         slice.begin()
       }
@@ -76,8 +78,8 @@ function singlePages(range: PageRange): PageRange[] {
 }
 
 class SealJob {
-  /** The next run. Undefined after the last one. */
-  run: StreamRun | undefined
+  /** The next range. Undefined after the last one. */
+  range: StreamRange | undefined
   /**
    * Whether a record with the flag "lost" may overwrite a partly written copy of the real record. The pages are then
    * written one by one. Otherwise a crash could leave the real header in front of the zeros, and the next replay would
@@ -86,47 +88,47 @@ class SealJob {
   isOverTornRecord = false
   readonly #seal: Seal
   readonly #source: SealSource
-  readonly #runs: Seal['runs']
+  readonly #ranges: Seal['ranges']
   readonly #writer: PageWriter
   #number = 0
 
   constructor(seal: Seal, bufferPages: number, source: SealSource) {
-    const { before, segment, runs } = seal
+    const { before, segment, ranges } = seal
     this.#seal = seal
     this.#source = source
-    this.#runs = runs
+    this.#ranges = ranges
     this.#writer = new PageWriter(before, segment.pages, bufferPages)
-    this.run = runs.run(0)
+    this.range = ranges.range(0)
   }
 
   /**
-   * Looks in the segment file and on peers for the next run, which the log has lost. Returns its messages or record.
+   * Looks in the segment file and on peers for the next range, which the log has lost. Returns its messages or record.
    */
   async recover(log: LogWindow): Promise<LoggedMessages | Uint8Array | undefined> {
-    const [run, { files, isAlone, peers }] = [this.run!, this.#source]
-    if (isMarker(run)) return undefined
+    const [range, { files, isAlone, peers }] = [this.range!, this.#source]
+    if (isMarker(range)) return undefined
     const written = await writtenRecord(files, this.#seal, this.#number)
     if (written instanceof Uint8Array) return written
-    const fetched = await peers?.find(run.index, (entry) => log.findIn(entry, run))
+    const fetched = await peers?.find(range.index, (entry) => log.findIn(entry, range))
     this.isOverTornRecord ||= written === 'torn' && isAlone()
     return fetched
   }
 
-  /** Adds the next run. Returns the pages that are ready to be written. */
+  /** Adds the next range. Returns the pages that are ready to be written. */
   write(logged: LoggedMessages | Uint8Array | undefined): readonly PageRange[] {
-    const [run, writer] = [this.run!, this.#writer]
-    const { offset, count, bytes, envelope, wallMs } = run
-    writer.begin(offset + count, wallMs, run.timestampMs)
-    const size = recordBytesOf(envelope, count, bytes, run.previous)
+    const [range, writer] = [this.range!, this.#writer]
+    const { offset, count, bytes, envelope, wallMs } = range
+    writer.begin(offset + count, wallMs, range.timestampMs)
+    const size = recordBytesOf(envelope, count, bytes, range.previous)
     if (logged instanceof Uint8Array) writer.put(size, logged)
-    else if (logged === undefined && !isMarker(run) && !this.#source.isAlone()) writer.put(size)
+    else if (logged === undefined && !isMarker(range) && !this.#source.isAlone()) writer.put(size)
     else {
-      if (logged === undefined && !isMarker(run)) this.#source.onLost?.(this.#seal)
-      const head = encodeRecordHead(run, logged)
+      if (logged === undefined && !isMarker(range)) this.#source.onLost?.(this.#seal)
+      const head = encodeRecordHead(range, logged)
       this.#put(size, head, logged?.frame.messages(logged.row, count) ?? new Uint8Array(bytes))
     }
-    this.run = ++this.#number < this.#runs.runs ? this.#runs.run(this.#number) : undefined
-    if (this.run === undefined) writer.finish()
+    this.range = ++this.#number < this.#ranges.ranges ? this.#ranges.range(this.#number) : undefined
+    if (this.range === undefined) writer.finish()
     return writer.drain()
   }
 
@@ -137,12 +139,12 @@ class SealJob {
       this.#writer.put(messages.length, messages)
     } else {
       this.#writer.put(size)
-      this.#source.onWrongSize?.(this.#seal, this.run!)
+      this.#source.onWrongSize?.(this.#seal, this.range!)
     }
   }
 }
 
-/** Finds the messages of runs in the log. Caches the entries that were read, and the frame that was parsed last. */
+/** Finds the messages of ranges in the log. Caches the entries that were read, and the frame that was parsed last. */
 class LogWindow {
   readonly #bodies: BodyReader
   #fail: (error: unknown) => void = () => {}
@@ -169,13 +171,13 @@ class LogWindow {
     return isMarker({ index }) || index === this.#wanted?.index || this.#bodies.get(index) !== undefined
   }
 
-  find(run: StreamRun): LoggedMessages | undefined {
-    const entry = run.index === this.#wanted?.index ? this.#wanted.entry : this.#bodies.get(run.index)
-    return entry && this.findIn(entry, run)
+  find(range: StreamRange): LoggedMessages | undefined {
+    const entry = range.index === this.#wanted?.index ? this.#wanted.entry : this.#bodies.get(range.index)
+    return entry && this.findIn(entry, range)
   }
 
-  /** Undefined unless this copy of the entry has all messages of the run. */
-  findIn(entry: Entry, { position, count }: StreamRun): LoggedMessages | undefined {
+  /** Undefined unless this copy of the entry has all messages of the range. */
+  findIn(entry: Entry, { position, count }: StreamRange): LoggedMessages | undefined {
     const [number, first] = [positionFrame(position), positionMessage(position)]
     if (this.#last?.entry !== entry || this.#last.frame?.number !== number) {
       const view = viewOf(entry.data)
@@ -186,7 +188,7 @@ class LogWindow {
     if (frame === undefined || row === undefined || frame.rowOf(first + count - 1) !== row + count - 1) return undefined
     const [session, sequence] = [logHeader.session(view, frame.at), logHeader.sequence(view, frame.at) + first]
     const publishedMs =
-      logHeader.kind(view, frame.at) === FrameKind.feed ? lastOfTrailer(view, frame.at) : entryWallMs(view)
+      logHeader.kind(view, frame.at) === FrameKind.backfill ? lastOfTrailer(view, frame.at) : entryWallMs(view)
     return { frame: frame.messages, row, session, sequence, publishedMs }
   }
 }

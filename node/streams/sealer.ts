@@ -24,11 +24,11 @@ import { type SealSource, sealPages } from './seal-pages.ts'
 
 /** The node stops applying entries while the unwritten seals exceed one of these limits. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
-const WAITING_RUNS_MAX = 500_000
+const WAITING_RANGES_MAX = 500_000
 /**
  * The only limit while the disk is full. It is higher, so that the node can still apply an entry that deletes a stream.
  */
-const STALLED_RUNS_MAX = 4 * WAITING_RUNS_MAX
+const STALLED_RANGES_MAX = 4 * WAITING_RANGES_MAX
 /** A pass covers about this many files: it stops at the next boundary between entries. A new file costs two syncs. */
 const PASS_FILES = 8
 /** The interval at which a write is retried while the disk is full, milliseconds. */
@@ -61,7 +61,7 @@ export class Sealer {
   readonly #wanted = new Set<string>()
   #isStalled = false
   #bytes = 0
-  #runs = 0
+  #ranges = 0
   #added = 0
   /** All seals with lower numbers are written. */
   #done = 0
@@ -82,8 +82,8 @@ export class Sealer {
   }
 
   get isBehind(): boolean {
-    if (this.#isStalled) return this.#runs > STALLED_RUNS_MAX
-    return this.#bytes > WAITING_BYTES_MAX || this.#runs > WAITING_RUNS_MAX
+    if (this.#isStalled) return this.#ranges > STALLED_RANGES_MAX
+    return this.#bytes > WAITING_BYTES_MAX || this.#ranges > WAITING_RANGES_MAX
   }
 
   add(seal: Seal): void {
@@ -161,8 +161,8 @@ export class Sealer {
     this.#interrupt = new AbortController()
     const { signal } = this.#interrupt
     const peers = new PeerEntries({ ...this.#options, signal })
-    const onWrongSize: SealSource['onWrongSize'] = (seal, run) => {
-      if (!signal.aborted) this.#options.onWrongSize?.(seal, run)
+    const onWrongSize: SealSource['onWrongSize'] = (seal, range) => {
+      if (!signal.aborted) this.#options.onWrongSize?.(seal, range)
     }
     for await (const range of sealPages(needed, { ...this.#options, peers, onWrongSize })) {
       if (signal.aborted) break
@@ -221,8 +221,8 @@ export class Sealer {
     this.#options.onProgress()
   }
 
-  #count({ runs }: Seal, change: 1 | -1): void {
-    this.#bytes += change * runs.recordBytes
-    this.#runs += change * runs.runs
+  #count({ ranges }: Seal, change: 1 | -1): void {
+    this.#bytes += change * ranges.recordBytes
+    this.#ranges += change * ranges.ranges
   }
 }

@@ -4,15 +4,15 @@ import { MeshError } from '../../wire/errors.ts'
 import type { StreamSegment, TimeField } from '../machine/index.ts'
 import { PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
-import { RecordReader, type StoredRun } from './record.ts'
+import { RecordReader, type StoredRange } from './record.ts'
 
 /** The page positions of this many readers are cached, so that their next reads need no search. */
 const POSITIONS_MAX = 1_024
 /** The most pages that are read at once in search of an intact one. */
 const PROBE_PAGES_MAX = 64
 
-/** The result of a read: consecutive runs, or, if the messages are lost, the offset at which messages continue. */
-export type SegmentRead = { readonly runs: readonly StoredRun[] } | { readonly lostUntil: number }
+/** The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. */
+export type SegmentRead = { readonly ranges: readonly StoredRange[] } | { readonly lostUntil: number }
 
 /** The result of a search: the last intact page that matches, and the first offset of the next intact page. */
 interface Found {
@@ -43,7 +43,8 @@ export class SegmentReader {
   }
 
   /**
-   * Reads runs, beginning with the run that contains `offset`, until they have `bytesMax` bytes or `countMax` messages.
+   * Reads ranges, beginning with the range that contains `offset`, until they have `bytesMax` bytes or `countMax`
+   * messages.
    */
   async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
@@ -59,24 +60,26 @@ export class SegmentReader {
   }
 
   /**
-   * Returns the offset of the first run whose time is at or after `atMs`. The search stops at lost messages, so that a
-   * reader who starts at the result learns of the loss.
+   * Returns the offset of the first range whose time is at or after `atMs`. The search stops at lost messages, so that
+   * a reader who starts at the result learns of the loss.
    */
   async offsetAtTime(segment: StreamSegment, atMs: number, field: TimeField = 'wallMs'): Promise<number> {
     await this.#reach(segment)
     let { offset } = await this.#search(segment, (each) => each[field] < atMs)
     while (offset < segment.next) {
       const read = await this.read(segment, offset, PAYLOAD_BYTES, Number.POSITIVE_INFINITY)
-      if (!('runs' in read)) break
-      for (const run of read.runs) {
-        if (run[field] >= atMs) return offset
-        offset = run.offset + run.count
+      if (!('ranges' in read)) break
+      for (const range of read.ranges) {
+        if (range[field] >= atMs) return offset
+        offset = range.offset + range.count
       }
     }
     return offset
   }
 
-  /** Reads runs from page number `first` on. Returns undefined if a part of the run with `offset` is in a lost page. */
+  /**
+   * Reads ranges from page number `first` on. Returns undefined if a part of the range with `offset` is in a lost page.
+   */
   async #readFrom(
     segment: StreamSegment,
     first: number,
@@ -92,7 +95,7 @@ export class SegmentReader {
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
       const records = recordsIn(pages)
       while (records.missingBytes === 0 && records.next <= offset) records.skip()
-      if (records.missingBytes === 0) return this.#collectRuns(segment, records, bytesMax, countMax, { first, pages })
+      if (records.missingBytes === 0) return this.#collectRanges(segment, records, bytesMax, countMax, { first, pages })
       if (!isFinal) throw unavailable(segment)
       if (isIntact.includes(false)) break
       missingBytes = records.missingBytes
@@ -100,27 +103,27 @@ export class SegmentReader {
     return undefined
   }
 
-  #collectRuns(
+  #collectRanges(
     segment: StreamSegment,
     records: RecordReader,
     bytesMax: number,
     countMax: number,
     { first, pages }: { readonly first: number; readonly pages: readonly SegmentPage[] },
   ): SegmentRead {
-    const runs: StoredRun[] = []
+    const ranges: StoredRange[] = []
     let next = 0
     for (let bytes = 0, count = 0; records.missingBytes === 0 && bytes < bytesMax && count < countMax; records.skip()) {
-      const run = records.read()
-      if (run.messages === undefined && runs.length === 0) return { lostUntil: records.next }
-      if (run.messages === undefined) break
-      runs.push(run)
+      const range = records.read()
+      if (range.messages === undefined && ranges.length === 0) return { lostUntil: records.next }
+      if (range.messages === undefined) break
+      ranges.push(range)
       bytes += records.length
-      count += run.count
+      count += range.count
       next = records.next
     }
     this.#positions.set(positionKey(segment, next), first + pages.findLastIndex(({ offset }) => offset <= next))
     if (this.#positions.size > POSITIONS_MAX) this.#positions.delete(this.#positions.keys().next().value!)
-    return { runs }
+    return { ranges }
   }
 
   /** Binary search for the last page that `fits`, which must hold for a prefix of the pages. Skips damaged pages. */

@@ -7,7 +7,8 @@
  *    installed, or one that a peer or a backup has pinned. A reply that is being made pins its files too.
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
  *    state that names it. A disk that lacks space is an exception to this and to invariant 2 (`#reclaim`).
- * 4. No checkpoint is made while a segment has a run of another size than the machine has counted. That is a bug, which
+ * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
+ * which
  *    would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
  */
 
@@ -22,7 +23,7 @@ import {
   PAGE_BYTES,
   RECORD_HEADER_BYTES,
   type Seal,
-  type StreamRun,
+  type StreamRange,
   type StreamSegment,
 } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
@@ -68,7 +69,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #held = new Set<readonly StreamSegment[]>()
   /** The segments of the last install. Their files survive a failed attempt, so the next attempt has less to fetch. */
   #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
-  /** For each file with a run of the wrong size (invariant 4), the first page of the seal with that run. */
+  /** For each file with a range of the wrong size (invariant 4), the first page of the seal with that range. */
   readonly #wrongSizes = new Map<string, number>()
   /** The total number of pages in all segments at the last call of `takeFreedBytes`. */
   #pages: number
@@ -85,7 +86,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const [isHeldBack, reclaim] = [this.#isHeldBack, () => this.#reclaim()]
     this.pages = new PageStore({ ...options, others, isHeldBack, reclaim, signal: this.#stop.signal, onFatal })
     const [isAlone, onWrongSize] = [() => others().length === 0, this.#onWrongSize]
-    const onLost = ({ segment }: Seal) => this.pages.markLostRuns(segment.name)
+    const onLost = ({ segment }: Seal) => this.pages.markLostRanges(segment.name)
     this.#sealer = new Sealer({ ...options, pages: this.pages, others, isAlone, onWrongSize, onLost, onFatal })
     this.reader = new SegmentReader(this.pages, (segment) => this.#sealer.reach(segment))
     this.#pages = machine.streams.totals.pages
@@ -97,7 +98,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     if (!this.#stop.signal.aborted) this.#options.onFatal(error)
   }
 
-  readonly #onWrongSize = ({ before: { name, pages } }: Seal, { index, offset }: StreamRun): void => {
+  readonly #onWrongSize = ({ before: { name, pages } }: Seal, { index, offset }: StreamRange): void => {
     if (this.#wrongSizes.has(name)) return
     this.#wrongSizes.set(name, pages)
     const what = 'messages of a stream have another size than was counted, which is a bug: checkpoints are held back'
@@ -139,8 +140,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   /** The disk space that is needed to seal all unsealed messages, before the log can release them. */
   get unsealedBytes(): number {
-    const { tailBytes, delayedBytes, delayedRuns } = this.#options.machine.streams.totals
-    return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRuns + this.#sealer.bytes
+    const { tailBytes, delayedBytes, delayedRanges } = this.#options.machine.streams.totals
+    return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRanges + this.#sealer.bytes
   }
 
   /** Checks that the files are as long as the checkpoint says. No page is read. */
@@ -193,7 +194,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
         if (await this.#copy(segment, others, signal, keepPin)) continue
         isComplete = false
         // The disk is full, so the pages of the other segments could not be written either.
-        if (this.pages.lacksSpace) return
+        if (this.pages.isOutOfSpace) return
       }
     }
     await Promise.all(Array.from({ length: PULLS_MAX }, pull))
@@ -301,7 +302,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return unused.length > 0
   }
 
-  /** Registers the files that previous runs of the node have left on disk. */
+  /** Registers the files that previous ranges of the node have left on disk. */
   async #list(): Promise<void> {
     if (this.#isListed) return
     this.#isListed = true

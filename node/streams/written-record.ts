@@ -1,6 +1,6 @@
 /**
  * Finds a record that was written before a restart. After a crash, the replay repeats the seals since the last
- * checkpoint. If the log has lost a run in the meantime, the segment file has the only copy.
+ * checkpoint. If the log has lost a range in the meantime, the segment file has the only copy.
  */
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { PAGE_BYTES, type Seal } from '../machine/index.ts'
@@ -9,15 +9,15 @@ import { checkPages, PAYLOAD_BYTES, pageBytes, readPage } from './page.ts'
 import { RecordReader } from './record.ts'
 
 /**
- * Returns the record of the seal's run with this number, or `'torn'` if the file has only a part of it or another
+ * Returns the record of the seal's range with this number, or `'torn'` if the file has only a part of it or another
  * record.
  */
 export async function writtenRecord(
   files: Pick<StreamFiles, 'read'>,
-  { before, runs }: Seal,
+  { before, ranges }: Seal,
   number: number,
 ): Promise<Uint8Array | 'torn' | undefined> {
-  const [start, end] = [runs.oldest(number).recordBytes, runs.oldest(number + 1).recordBytes]
+  const [start, end] = [ranges.oldest(number).recordBytes, ranges.oldest(number + 1).recordBytes]
   const skipped = Math.floor(start / PAYLOAD_BYTES)
   const [first, count] = [before.pages + skipped, Math.ceil(end / PAYLOAD_BYTES) - skipped]
   const bytes = await files.read(before.name, first * PAGE_BYTES, count * PAGE_BYTES)
@@ -27,10 +27,10 @@ export async function writtenRecord(
   const at = start % PAYLOAD_BYTES
   const record = joinParts(pages.map(({ payload }) => payload)).subarray(at, at + end - start)
   // The pages may belong to a different history, if `meshmq repair` has truncated the log.
-  const run = runs.run(number)
-  const next = run.offset + run.count
+  const range = ranges.range(number)
+  const next = range.offset + range.count
   const reader = new RecordReader(record)
   if (reader.missingBytes > 0 || reader.length !== end - start || reader.next !== next) return 'torn'
-  const isContinued = pages.slice(1).every(({ offset, wallMs }) => offset === next && wallMs === run.wallMs)
-  return isContinued && reader.read().wallMs === run.wallMs ? record : 'torn'
+  const isContinued = pages.slice(1).every(({ offset, wallMs }) => offset === next && wallMs === range.wallMs)
+  return isContinued && reader.read().wallMs === range.wallMs ? record : 'torn'
 }

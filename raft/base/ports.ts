@@ -24,8 +24,10 @@ export interface RecoveredLog {
   readonly baseTerm: Term
   /** Index of the last entry; firstIndex - 1 if there are no entries. */
   readonly lastIndex: LogIndex
-  /** The first index of each run of entries with the same term, in ascending order. The runs cover the whole log. */
-  readonly termRuns: readonly { readonly firstIndex: LogIndex; readonly term: Term }[]
+  /**
+   * The first index of each range of entries with the same term, in ascending order. The ranges cover the whole log.
+   */
+  readonly termRanges: readonly { readonly firstIndex: LogIndex; readonly term: Term }[]
   /**
    * All membership entries of the log, in order. The core uses the last one: a membership takes effect as soon as it
    * is in the log (§6).

@@ -13,7 +13,7 @@ import { reachedByQuorum } from '../base/quorum.ts'
 import type { LoadRequest } from '../base/ready.ts'
 import type { Entry, LogIndex } from '../base/types.ts'
 import { EntryType } from '../base/types.ts'
-import { endOfRun, entryBytes } from '../state/log.ts'
+import { endOfRange, entryBytes } from '../state/log.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
 import { handleReportedDoubt, recordDoubts, settleDoubt, settleOwnDoubt } from './doubt.ts'
@@ -242,7 +242,7 @@ export function handleLoaded(state: RaftState, request: LoadRequest, entries: re
   }
   invariant(entries[0]?.index === request.from, () => `storage read ${entries[0]?.index} for ${request.from}`)
   for (let from = 0; from < entries.length && progress.maySend; ) {
-    const end = endOfRun(entries, from, state.tuning.appendBytesMax)
+    const end = endOfRange(entries, from, state.tuning.appendBytesMax)
     sendAppend(state, progress, entries.slice(from, end))
     from = end
   }

@@ -27,7 +27,7 @@ export function entryBytes(entry: Entry): number {
 }
 
 /** Returns the end of the entries from `start` on that fit into `bytesMax`. The first one always fits. */
-export function endOfRun(entries: readonly Entry[], start: number, bytesMax: number): number {
+export function endOfRange(entries: readonly Entry[], start: number, bytesMax: number): number {
   let end = start + 1
   let bytes = entryBytes(entries[start]!)
   while (end < entries.length) {
@@ -63,10 +63,10 @@ export class RaftLog {
   /** How many applied entries the cache keeps for readers that lag. */
   #keptEntries = 0
   /**
-   * The first index of each run of entries with the same term. The first run begins with the base itself. The list
+   * The first index of each range of entries with the same term. The first range begins with the base itself. The list
    * grows by one per election, not per entry.
    */
-  #runs: { readonly firstIndex: LogIndex; readonly term: Term }[]
+  #ranges: { readonly firstIndex: LogIndex; readonly term: Term }[]
   #baseIndex: LogIndex
   /** True from a reset of the log until a Ready has submitted that reset to storage. */
   #isResetPending = false
@@ -80,7 +80,7 @@ export class RaftLog {
    * The state machine was restored from `checkpoint`. The log must reach it, and hold everything that comes after it.
    */
   constructor(recovered: RecoveredLog, memoryBytesMax: number, checkpoint?: SnapshotMark) {
-    const { firstIndex, lastIndex, baseTerm, termRuns, hardState } = recovered
+    const { firstIndex, lastIndex, baseTerm, termRanges, hardState } = recovered
     const start = checkpoint?.index ?? 0
     invariant(
       firstIndex - 1 <= start && start <= lastIndex,
@@ -88,7 +88,10 @@ export class RaftLog {
     )
     this.#memoryBytesMax = memoryBytesMax
     this.#baseIndex = firstIndex - 1
-    this.#runs = [{ firstIndex: this.#baseIndex, term: baseTerm }, ...termRuns.filter(({ term }) => term > baseTerm)]
+    this.#ranges = [
+      { firstIndex: this.#baseIndex, term: baseTerm },
+      ...termRanges.filter(({ term }) => term > baseTerm),
+    ]
     this.#lastIndex = lastIndex
     this.#memoryFirst = lastIndex + 1
     this.#submittedIndex = lastIndex
@@ -114,7 +117,7 @@ export class RaftLog {
   }
 
   get lastTerm(): Term {
-    return this.#runs.at(-1)!.term
+    return this.#ranges.at(-1)!.term
   }
 
   /** The log is submitted to storage up to this index, but perhaps not synced. */
@@ -142,20 +145,20 @@ export class RaftLog {
   /** The term of an entry. Undefined after the end and before the base. 0 for index 0, if that is the base. */
   termAt(index: LogIndex): Term | undefined {
     if (index < this.#baseIndex || index > this.#lastIndex) return undefined
-    return this.#runs[this.#runOf(index)]!.term
+    return this.#ranges[this.#rangeOf(index)]!.term
   }
 
   /**
-   * Position in #runs of the run that contains `index`, which must not be before the base. Nearly always it is the last
-   * run, so that one is tried first.
+   * Position in #ranges of the range that contains `index`, which must not be before the base. Nearly always it is the
+   * last range, so that one is tried first.
    */
-  #runOf(index: LogIndex): number {
-    let high = this.#runs.length - 1
-    if (this.#runs[high]!.firstIndex <= index) return high
+  #rangeOf(index: LogIndex): number {
+    let high = this.#ranges.length - 1
+    if (this.#ranges[high]!.firstIndex <= index) return high
     let low = 0
     while (low < high) {
       const middle = (low + high + 1) >> 1
-      if (this.#runs[middle]!.firstIndex <= index) low = middle
+      if (this.#ranges[middle]!.firstIndex <= index) low = middle
       else high = middle - 1
     }
     return low
@@ -168,9 +171,9 @@ export class RaftLog {
   lastIndexWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.#lastIndex)
     while (candidate >= this.#baseIndex) {
-      const run = this.#runs[this.#runOf(candidate)]!
-      if (run.term <= term) return candidate
-      candidate = run.firstIndex - 1
+      const range = this.#ranges[this.#rangeOf(candidate)]!
+      if (range.term <= term) return candidate
+      candidate = range.firstIndex - 1
     }
     return candidate
   }
@@ -200,7 +203,7 @@ export class RaftLog {
       const { index, term } = entry
       invariant(index === this.#lastIndex + 1, () => `invariant 1: entry ${index} after ${this.#lastIndex}`)
       invariant(term >= this.lastTerm, () => `invariant 2: term ${term} after ${this.lastTerm} at ${index}`)
-      if (term > this.lastTerm) this.#runs.push({ firstIndex: index, term })
+      if (term > this.lastTerm) this.#ranges.push({ firstIndex: index, term })
       this.#entries.push(entry)
       this.#memoryBytes += entryBytes(entry)
       this.#lastIndex = index
@@ -213,7 +216,7 @@ export class RaftLog {
     const keep = Math.max(0, index - this.#memoryFirst)
     for (const entry of this.#entries.splice(keep)) this.#memoryBytes -= entryBytes(entry)
     this.#memoryFirst = Math.min(this.#memoryFirst, index)
-    while (this.#runs.at(-1)!.firstIndex >= index) this.#runs.pop()
+    while (this.#ranges.at(-1)!.firstIndex >= index) this.#ranges.pop()
     this.#lastIndex = index - 1
     this.#submittedIndex = Math.min(this.#submittedIndex, this.#lastIndex)
     this.#persistedIndex = Math.min(this.#persistedIndex, this.#lastIndex)
@@ -226,8 +229,8 @@ export class RaftLog {
       index <= this.#appliedIndex && index <= this.#persistedIndex,
       () => `compaction up to ${index}, applied is ${this.#appliedIndex}, persisted ${this.#persistedIndex}`,
     )
-    const run = this.#runOf(index)
-    this.#runs.splice(0, run + 1, { firstIndex: index, term: this.#runs[run]!.term })
+    const range = this.#rangeOf(index)
+    this.#ranges.splice(0, range + 1, { firstIndex: index, term: this.#ranges[range]!.term })
     this.#baseIndex = index
   }
 
@@ -244,7 +247,7 @@ export class RaftLog {
     this.#entries.length = 0
     this.#memoryBytes = 0
     this.#memoryFirst = base.index + 1
-    this.#runs = [{ firstIndex: base.index, term: base.term }]
+    this.#ranges = [{ firstIndex: base.index, term: base.term }]
     this.#baseIndex = base.index
     this.#lastIndex = base.index
     this.#submittedIndex = base.index
@@ -261,7 +264,7 @@ export class RaftLog {
   takeReset(): LogPosition | undefined {
     if (!this.#isResetPending) return undefined
     this.#isResetPending = false
-    return { index: this.#baseIndex, term: this.#runs[0]!.term }
+    return { index: this.#baseIndex, term: this.#ranges[0]!.term }
   }
 
   /** Undefined if the entry is not in memory. */
@@ -278,7 +281,7 @@ export class RaftLog {
     this.#noteRead(from)
     const start = from - this.#memoryFirst
     if (start < 0 || start >= this.#entries.length) return undefined
-    return this.#entries.slice(start, endOfRun(this.#entries, start, bytesMax))
+    return this.#entries.slice(start, endOfRange(this.#entries, start, bytesMax))
   }
 
   /** Returns the entries that are not submitted to storage yet, and marks them as submitted. */

@@ -5,7 +5,7 @@ import type { Permission, UserRights } from '../../wire/model/permissions.ts'
 
 const rights: readonly Permission[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
 
-function rightsOf(access: Access, token?: string): Permission[] {
+function permissionsOf(access: Access, token?: string): Permission[] {
   return rights.filter((right) => access.may(access.authenticateSync({ token }), right))
 }
 
@@ -49,21 +49,21 @@ describe('access to a cluster with tokens', () => {
   const access = new Access(['first-token', 'second-token'])
 
   it.each(['first-token', 'second-token', ' first-token\n'])('gives every right to the holder of %j', (token) => {
-    expect(rightsOf(access, token)).toEqual(rights)
+    expect(permissionsOf(access, token)).toEqual(rights)
   })
 
   it.each([undefined, '', 'first-toke', 'first-token-', 'FIRST-TOKEN', 'first-token second-token'])(
     'gives no right for %j',
     (token) => {
-      expect(rightsOf(access, token)).toEqual([])
+      expect(permissionsOf(access, token)).toEqual([])
     },
   )
 })
 
 describe('access to a cluster without tokens', () => {
   it('gives every right to everybody, with any token', () => {
-    expect(rightsOf(new Access([]))).toEqual(rights)
-    expect(rightsOf(new Access([]), 'any')).toEqual(rights)
+    expect(permissionsOf(new Access([]))).toEqual(rights)
+    expect(permissionsOf(new Access([]), 'any')).toEqual(rights)
   })
 
   it('ends for everybody with the first user', async () => {

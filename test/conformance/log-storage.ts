@@ -58,7 +58,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
     test('is empty at first', () => {
       const hardState = { term: 0, vote: '', commit: 0 }
       const base = { firstIndex: 1, baseTerm: 0 }
-      expect(log.recovered()).toEqual({ hardState, ...base, lastIndex: 0, termRuns: [], memberships: [] })
+      expect(log.recovered()).toEqual({ hardState, ...base, lastIndex: 0, termRanges: [], memberships: [] })
     })
 
     test('keeps entries and hard state', async () => {
@@ -71,7 +71,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
         firstIndex: 1,
         baseTerm: 0,
         lastIndex: 5,
-        termRuns: [
+        termRanges: [
           { firstIndex: 1, term: 1 },
           { firstIndex: 3, term: 3 },
         ],
@@ -109,7 +109,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       expect(await log.read(6, 1)).toEqual([])
       await reopen()
       expect(log.recovered().lastIndex).toBe(5)
-      expect(log.recovered().termRuns).toEqual([
+      expect(log.recovered().termRanges).toEqual([
         { firstIndex: 1, term: 1 },
         { firstIndex: 4, term: 2 },
       ])
@@ -120,7 +120,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       await log.append({ entries: entries(1, 6, 1) })
       await log.append({ entries: entries(1, 1, 2) })
       await reopen()
-      expect(log.recovered()).toMatchObject({ lastIndex: 1, termRuns: [{ firstIndex: 1, term: 2 }] })
+      expect(log.recovered()).toMatchObject({ lastIndex: 1, termRanges: [{ firstIndex: 1, term: 2 }] })
       expect(plain(await readAll(1))).toEqual(plain(entries(1, 1, 2)))
     })
 
@@ -222,7 +222,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       await log.append({ hardState: { term: 2, vote: 'n3', commit: 1 }, entries: entries(1, 6, 1) })
       const base = { index: 40, term: 2 }
       await log.reset(base)
-      const empty = { firstIndex: 41, baseTerm: 2, lastIndex: 40, termRuns: [], memberships: [] }
+      const empty = { firstIndex: 41, baseTerm: 2, lastIndex: 40, termRanges: [], memberships: [] }
       expect(log.recovered()).toMatchObject(empty)
       expect(() => log.append({ entries: entries(42, 42, 3) })).toThrow('without a gap')
       expect(() => log.append({ entries: entries(41, 41, 1) })).toThrow('terms never fall')
@@ -231,8 +231,8 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       await log.append({ entries: entries(41, 43, 3) })
       expect(plain(await log.read(41, 1_000))).toEqual(plain(entries(41, 43, 3)))
       await reopen(base)
-      const termRuns = [{ firstIndex: 41, term: 3 }]
-      expect(log.recovered()).toMatchObject({ firstIndex: 41, baseTerm: 2, lastIndex: 43, termRuns })
+      const termRanges = [{ firstIndex: 41, term: 3 }]
+      expect(log.recovered()).toMatchObject({ firstIndex: 41, baseTerm: 2, lastIndex: 43, termRanges })
       expect(plain(await log.read(41, 1_000))).toEqual(plain(entries(41, 43, 3)))
     })
 

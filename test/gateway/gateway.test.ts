@@ -312,10 +312,10 @@ describe('a gateway that drains', () => {
     await turn()
     await turn()
     expect(client.frames.at(-1)).toEqual(partedFrame)
-    expect(session.takesRequests).toBe(true)
+    expect(session.acceptsRequests).toBe(true)
     client.send(encodeSessionFrame(FrameKind.leave, { ends: true }))
     await turn()
-    expect(session.takesRequests).toBe(false)
+    expect(session.acceptsRequests).toBe(false)
   })
 })
 

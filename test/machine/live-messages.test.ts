@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { findMessage } from '../../node/gateway/queries/find.ts'
-import { normalizeRuns } from '../../node/machine/base/ranges.ts'
+import { normalizeRanges } from '../../node/machine/base/ranges.ts'
 import { compactEntry } from '../../node/machine/entry/compact-entry.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
 import { LiveMessages, Machine } from '../../node/machine/index.ts'
@@ -110,7 +110,7 @@ describe('a compacted entry', () => {
           let entry = whole
           for (const cut of cuts) {
             needed = needed.filter((position) => cut[all.indexOf(position)])
-            const data = compactEntry(entry.data, normalizeRuns(needed.map((position) => [position, 1])))
+            const data = compactEntry(entry.data, normalizeRanges(needed.map((position) => [position, 1])))
             expect(data.length).toBeLessThanOrEqual(entry.data.length)
             if (data !== entry.data) left = needed
             entry = { ...entry, data }

@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { MessageFifo } from '../../node/machine/backlog/message-fifo.ts'
 import { ordered, withTtl } from '../../node/machine/backlog/message-metadata.ts'
-import { byOrder, type MessageRun, partOf } from '../../node/machine/backlog/order-key.ts'
+import { byOrder, type MessageRange, partOf } from '../../node/machine/backlog/order-key.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
 import { UnackedDeliveries } from '../../node/machine/backlog/unacked.ts'
 import { partitionPoint } from '../../node/machine/base/binary-search.ts'
-import { holdsRun, intersectRuns, normalizeRuns, type Range } from '../../node/machine/base/ranges.ts'
+import { holdsRange, intersectRanges, normalizeRanges, type Range } from '../../node/machine/base/ranges.ts'
 import { Timer, Timers } from '../../node/machine/base/timers.ts'
 import { fc, runs } from '../support/property.ts'
 
 /** Messages whose order key follows from their position in the log. */
-function published(index: number, position: number, count = 1, attempts = 0): MessageRun {
+function published(index: number, position: number, count = 1, attempts = 0): MessageRange {
   return { index, position, count, attempts, orderIndex: 0, orderNumber: 0, metadata: undefined }
 }
 
@@ -21,7 +21,7 @@ describe('ready messages', () => {
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const messages = new MessageFifo()
         let expected: string[] = []
-        const namesOf = ({ index, position, count }: MessageRun) =>
+        const namesOf = ({ index, position, count }: MessageRange) =>
           Array.from({ length: count }, (_, n) => `${index}/${position + n}`)
         for (const [i, { append, take, atOnce }] of steps.entries()) {
           if (append > 0) messages.append(published(i + 1, i * 3, append))
@@ -70,7 +70,7 @@ describe('ready messages', () => {
 })
 
 describe('sorted messages', () => {
-  type Due = { dueMs: number; run: MessageRun }
+  type Due = { dueMs: number; run: MessageRange }
   const takeAll = (messages: SortedMessages | undefined, most = Number.POSITIVE_INFINITY) => {
     const taken: Due[] = []
     while (messages !== undefined && messages.length > 0 && taken.length < most) {
@@ -166,7 +166,7 @@ describe('unacked deliveries', () => {
           expect(seen).toEqual([...expected.keys()])
           for (const delivery of seen) {
             const row = open.lowerBound(delivery)
-            expect(open.runAt(row, row + 1)).toEqual(published(delivery * 10, delivery * 7, 1, 1 + (delivery % 3)))
+            expect(open.rangeAt(row, row + 1)).toEqual(published(delivery * 10, delivery * 7, 1, 1 + (delivery % 3)))
             expect([open.deliveryAt(row), open.deadlineAt(row)]).toEqual([delivery, delivery * 2])
           }
         }
@@ -183,7 +183,7 @@ describe('unacked deliveries', () => {
       const numbers: number[] = []
       for (let row = of.startRow; row < of.endRow; row++) {
         if (!of.isOpen(row)) continue
-        const { index, attempts } = of.runAt(row, row + 1)
+        const { index, attempts } = of.rangeAt(row, row + 1)
         numbers.push(of.deliveryAt(row), index, attempts, of.deadlineAt(row))
       }
       return numbers
@@ -293,12 +293,12 @@ describe('runs', () => {
   it('hold, once normalized, the same numbers, sorted and apart', () => {
     fc.assert(
       fc.property(runs, (list) => {
-        const normal = normalizeRuns(list)
+        const normal = normalizeRanges(list)
         expect(setOf(normal)).toEqual(new Set([...setOf(list)].sort((a, b) => a - b)))
         for (const [i, [first]] of normal.entries()) {
           if (i > 0) expect(first).toBeGreaterThan(normal[i - 1]![0] + normal[i - 1]![1])
         }
-        for (let number = 0; number < 50; number++) expect(holdsRun(normal, number)).toBe(setOf(list).has(number))
+        for (let number = 0; number < 50; number++) expect(holdsRange(normal, number)).toBe(setOf(list).has(number))
       }),
     )
   })
@@ -306,7 +306,7 @@ describe('runs', () => {
   it('intersect like sets', () => {
     fc.assert(
       fc.property(runs, runs, (a, b) => {
-        const both = setOf(intersectRuns(normalizeRuns(a), normalizeRuns(b)))
+        const both = setOf(intersectRanges(normalizeRanges(a), normalizeRanges(b)))
         expect([...both]).toEqual([...setOf(a)].filter((number) => setOf(b).has(number)).sort((x, y) => x - y))
       }),
     )

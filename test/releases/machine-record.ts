@@ -51,11 +51,12 @@ export function machineOf(chunks: readonly Uint8Array[]): Machine {
   return machine
 }
 
-/** Hashes effects regardless of the order of their fields. */
+/** Hashes effects regardless of the order of their fields, and with the field names of the releases. */
 function sorted(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+  const fields = Object.entries(value).map(([name, field]) => [name === 'ranges' ? 'runs' : name, field] as const)
+  return Object.fromEntries(fields.sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
 function digest(...parts: (Uint8Array | string)[]): string {

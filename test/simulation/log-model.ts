@@ -63,14 +63,14 @@ export class LogView {
   }
 
   equals(recovered: RecoveredLog): boolean {
-    const { hardState, firstIndex, baseTerm, lastIndex, termRuns } = recovered
+    const { hardState, firstIndex, baseTerm, lastIndex, termRanges } = recovered
     if (lastIndex !== this.lastIndex || this.termAt(firstIndex - 1) !== baseTerm) return false
     const { term, vote, commit } = this.hardState
     if (hardState.term !== term || hardState.vote !== vote) return false
     // The log also records the commit index that a checkpoint implies. The oracle checks that value elsewhere.
     if (hardState.commit < Math.min(commit, lastIndex) || hardState.commit > lastIndex) return false
-    return termRuns.every((run, at) => {
-      const end = (termRuns[at + 1]?.firstIndex ?? lastIndex + 1) - 1
+    return termRanges.every((run, at) => {
+      const end = (termRanges[at + 1]?.firstIndex ?? lastIndex + 1) - 1
       return this.terms[run.firstIndex - 1] === run.term && this.terms[end - 1] === run.term
     })
   }
@@ -144,7 +144,7 @@ export class LogModel {
       throw new Violation(
         'recovery keeps what was synced',
         `${this.id} synced ${JSON.stringify(hardState)} and ${lastIndex} entries, ` +
-          `found ${JSON.stringify(found.hardState)} and ${found.lastIndex} entries in ${JSON.stringify(found.termRuns)}`,
+          `found ${JSON.stringify(found.hardState)} and ${found.lastIndex} entries in ${JSON.stringify(found.termRanges)}`,
       )
     }
     this.entriesLost += Math.max(0, this.held.lastIndex - this.synced.lastIndex)

@@ -393,8 +393,8 @@ test('entries that an append replaces are needed until the append is synced', as
     bench.world.files.crash()
     const wal = await bench.open({ mustExist: true, checkpoint: { group, mark: { index: 10, term: 1 } } })
     expect(wal.report.damages).toEqual([])
-    const { lastIndex, termRuns } = bench.log.recovered()
-    expect(lastIndex === 11 ? termRuns.at(-1) : lastIndex >= 20).toEqual(
+    const { lastIndex, termRanges } = bench.log.recovered()
+    expect(lastIndex === 11 ? termRanges.at(-1) : lastIndex >= 20).toEqual(
       lastIndex === 11 ? { firstIndex: 11, term: 2 } : true,
     )
   }

@@ -3,7 +3,7 @@ import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
 import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder } from '../../node/storage/log/log-index.ts'
-import { TermRanges } from '../../node/storage/log/term-runs.ts'
+import { TermRanges } from '../../node/storage/log/term-ranges.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { directory, group, World } from './support/world.ts'
 

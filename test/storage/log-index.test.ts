@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder, SEQUENCES_MAX } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
-import { TermRanges } from '../../node/storage/log/term-runs.ts'
+import { TermRanges } from '../../node/storage/log/term-ranges.ts'
 import { InvariantError } from '../../raft/index.ts'
 import { fc, runs } from '../support/property.ts'
 
@@ -62,7 +62,7 @@ test('a table and its terms that grow, are truncated and dropped from the front 
         const starts = rows.flatMap(({ term }, i) =>
           rows[i - 1]?.term === term ? [] : { firstIndex: first + i, term },
         )
-        expect(terms.runs).toEqual(starts)
+        expect(terms.ranges).toEqual(starts)
         for (let i = 0; i < rows.length; i += 97) {
           const { made } = rows[i]!
           expect([table.sequenceOf(first + i), table.offsetOf(first + i)]).toEqual([made % 9, made])

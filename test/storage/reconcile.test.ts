@@ -10,12 +10,12 @@ import { markAt } from './support/store.ts'
 /** A log whose terms begin with 1 and rise by one every five entries. */
 function logOf(firstIndex: number, lastIndex: number): RecoveredLog {
   const termAt = (index: number) => (index === 0 ? 0 : 1 + Math.floor((index - 1) / 5))
-  const termRuns: { firstIndex: number; term: number }[] = []
+  const termRanges: { firstIndex: number; term: number }[] = []
   for (let index = firstIndex; index <= lastIndex; index++) {
-    if (termRuns.at(-1)?.term !== termAt(index)) termRuns.push({ firstIndex: index, term: termAt(index) })
+    if (termRanges.at(-1)?.term !== termAt(index)) termRanges.push({ firstIndex: index, term: termAt(index) })
   }
   const hardState = { term: 9, vote: '', commit: 0 }
-  return { hardState, firstIndex, baseTerm: termAt(firstIndex - 1), lastIndex, termRuns, memberships: [] }
+  return { hardState, firstIndex, baseTerm: termAt(firstIndex - 1), lastIndex, termRanges, memberships: [] }
 }
 
 describe('a log and a checkpoint', () => {

@@ -22,7 +22,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   const { HeldEntries } = await import('../../node/storage/group/held-entries.ts')
   const { RetainedTable } = await import('../../node/storage/group/retained-table.ts')
   const { LogIndexTable, PlacementBuilder } = await import('../../node/storage/log/log-index.ts')
-  const { TermRanges } = await import('../../node/storage/log/term-runs.ts')
+  const { TermRanges } = await import('../../node/storage/log/term-ranges.ts')
   const { EntryType } = await import('../../raft/index.ts')
 
   /** How often the busiest function was called since the last call. */

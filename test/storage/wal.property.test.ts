@@ -207,7 +207,7 @@ class Run {
   }
 
   async #stateOf(log: LogStorage): Promise<State> {
-    const { lastIndex, hardState, termRuns } = log.recovered()
+    const { lastIndex, hardState, termRanges } = log.recovered()
     const found = await this.#world.settle(readWhole(log, lastIndex))
     const entries = found.map(({ index, term, data }) => ({
       index,
@@ -216,7 +216,7 @@ class Run {
       data: Buffer.from(data, 'latin1'),
     }))
     const starts = entries.filter((entry, i) => entries[i - 1]?.term !== entry.term)
-    expect(termRuns).toEqual(starts.map(({ index, term }) => ({ firstIndex: index, term })))
+    expect(termRanges).toEqual(starts.map(({ index, term }) => ({ firstIndex: index, term })))
     return { hardState, entries }
   }
 }

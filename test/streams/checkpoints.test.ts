@@ -153,8 +153,8 @@ describe('a run of another size than the machine has counted', () => {
     await cluster.checkpoint()
     const seal = segments.seal.bind(segments)
     segments.seal = (each) => {
-      const run = each.runs.run.bind(each.runs)
-      each.runs.run = (number) => ({ ...run(number), bytes: run(number).bytes - 1 })
+      const run = each.ranges.range.bind(each.ranges)
+      each.ranges.range = (number) => ({ ...run(number), bytes: run(number).bytes - 1 })
       seal(each)
     }
     const { made } = checkpointing.status
@@ -263,7 +263,7 @@ it('A node applies no entries while its sealer is behind, and continues by itsel
   // Each seal waits as if it had 300 MB, which would be too much for a test.
   const seal = segments.seal.bind(segments)
   segments.seal = (each) => {
-    Object.defineProperty(each.runs, 'recordBytes', { value: 300e6 })
+    Object.defineProperty(each.ranges, 'recordBytes', { value: 300e6 })
     seal(each)
   }
   await cluster.append(1, 5_000)

@@ -28,7 +28,7 @@ async function sealedOn(nodes: number, prepare: (world: Replicas) => void = () =
   await world.sealed()
   const segment = world.machine.streams.segments()[0]!
   const [n1, n2, n3] = world.nodes as [Replica, Replica, Replica]
-  /** The bodies of the segment, without the runs that have a part in these pages. */
+  /** The bodies of the segment, without the ranges that have a part in these pages. */
   const without = (...pages: number[]) => {
     const isLost = (first: number, last: number) => pages.some((page) => page >= first && page <= last)
     return pagesOfRuns(world, segment).map((span, i) => (isLost(...span) ? undefined : bodyOf(i + 2, SIZES[i]!)))
@@ -38,10 +38,10 @@ async function sealedOn(nodes: number, prepare: (world: Replicas) => void = () =
 
 /** The first and the last page of each run. */
 function pagesOfRuns({ seals }: Replicas, { name }: StreamSegment): [first: number, last: number][] {
-  return seals.flatMap(({ before, runs }) => {
+  return seals.flatMap(({ before, ranges }) => {
     let at = before.pages * PAYLOAD_BYTES
-    return Array.from({ length: before.name === name ? runs.runs : 0 }, (_, i): [number, number] => {
-      const { envelope, count, bytes } = runs.run(i)
+    return Array.from({ length: before.name === name ? ranges.ranges : 0 }, (_, i): [number, number] => {
+      const { envelope, count, bytes } = ranges.range(i)
       const first = Math.floor(at / PAYLOAD_BYTES)
       at += recordBytesOf(envelope, count, bytes)
       return [first, Math.floor((at - 1) / PAYLOAD_BYTES)]
@@ -76,7 +76,7 @@ describe.each([
     }
   })
 
-  it('is a gap for the runs in its page, if no peer has the page', async () => {
+  it('is a gap for the ranges in its page, if no peer has the page', async () => {
     const { segment, n1, without } = await sealedOn(1)
     const whole = n1.file(segment)
     const expected = pagesFrom(0, segment).map((page) => without(...(isCut ? pagesFrom(page, segment) : [page])).join())
@@ -109,7 +109,7 @@ it('With any set of lost pages, a reader from any offset or time gets all other 
   }
 })
 
-it('With any set of pages that only an absent member has, the other runs can be read and found by time', async () => {
+it('With any set of pages that only an absent member has, the other ranges can be read and found by time', async () => {
   const { world, segment, n1, n2, without } = await sealedOn(2)
   const times = (await n1.read(segment)).map(({ wallMs }) => wallMs!)
   const codeOf = ({ code }: { code: string }) => code
@@ -124,7 +124,7 @@ it('With any set of pages that only an absent member has, the other runs can be 
       const { reader } = n1.segments
       const read = await world.run(() => reader.read(segment, offset, 1, 1)).catch(codeOf)
       const isReadable = expected[offset] !== undefined
-      expect(read).toEqual(isReadable ? { runs: [expect.objectContaining({ offset })] } : 'Overloaded')
+      expect(read).toEqual(isReadable ? { ranges: [expect.objectContaining({ offset })] } : 'Overloaded')
       const found = await world.run(() => reader.offsetAtTime(segment, wallMs)).catch(codeOf)
       // Only the run before it shows that a run is the first of its time.
       if (isReadable && (offset === 0 || expected[offset - 1] !== undefined)) expect(found).toBe(offset)
@@ -336,7 +336,7 @@ describe('a run that the log lacks at its seal', () => {
 })
 
 describe('a seal that the only member repeats after a crash', () => {
-  /** The log has lost the runs with these offsets since the first attempt. */
+  /** The log has lost the ranges with these offsets since the first attempt. */
   function replay(world: Replicas, lost: readonly number[]): void {
     const node = world.nodes[0]!
     for (const offset of lost) node.lacks.add(FIRST_INDEX + offset)
@@ -344,7 +344,7 @@ describe('a seal that the only member repeats after a crash', () => {
     for (const seal of world.seals) node.segments.seal(seal)
   }
 
-  it('keeps the good pages, whichever runs the log has lost', async () => {
+  it('keeps the good pages, whichever ranges the log has lost', async () => {
     for (const lost of [...SIZES.keys()].map((offset) => [offset]).concat([[...SIZES.keys()]])) {
       const { world, segment, n1 } = await sealedOn(1)
       const whole = Uint8Array.from(n1.file(segment))

@@ -16,13 +16,14 @@ const VIA_EXCHANGE = exchangeDestination({ exchange: 'amq.topic', keys: ['é.x']
 function inLog(world: Replicas, { name }: StreamSegment): Read[] {
   const reader = new MessageReader()
   const seals = world.seals.filter(({ segment }) => segment.name === name)
-  return seals.flatMap(({ runs: sealed }) =>
-    Array.from({ length: sealed.runs }, (_, i) => sealed.run(i)).flatMap(({ offset, count, index, position, wallMs }) =>
-      Array.from({ length: count }, (_, i) => {
-        const { message, attempt: _attempt, ...logged } = reader.read(world.entry(index), position + i, 1)!
-        const body = bodyOf(logged.sequence, message.length)
-        return { ...logged, offset: offset + i, body, publishedMs: logged.wallMs, wallMs }
-      }),
+  return seals.flatMap(({ ranges: sealed }) =>
+    Array.from({ length: sealed.ranges }, (_, i) => sealed.range(i)).flatMap(
+      ({ offset, count, index, position, wallMs }) =>
+        Array.from({ length: count }, (_, i) => {
+          const { message, attempt: _attempt, ...logged } = reader.read(world.entry(index), position + i, 1)!
+          const body = bodyOf(logged.sequence, message.length)
+          return { ...logged, offset: offset + i, body, publishedMs: logged.wallMs, wallMs }
+        }),
     ),
   )
 }
@@ -83,7 +84,7 @@ it('Sealed messages are read by offset and by time as they were in the log, from
       for (const message of expected.toReversed()) {
         const { offset, wallMs, publishedMs, key, exchange, priority } = message
         const read = await world.run(() => reader.read(segment, offset, 1, 1))
-        const [found] = 'runs' in read ? read.runs : []
+        const [found] = 'ranges' in read ? read.ranges : []
         expect(Buffer.from(found!.messages![offset - found!.offset]!).toString() === message.body).toBe(true)
         const kinds = { isDelayed: wallMs! > publishedMs! || undefined, key, exchange, priority }
         for (const [kind, value] of Object.entries(kinds)) if (value !== undefined) seen.add(kind)

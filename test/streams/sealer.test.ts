@@ -13,7 +13,7 @@ it('The sealer is behind while more than 256 MiB wait for the disk, and reports 
   const [seal] = world.seals
   // The repeats write the same pages again, so the test needs no more memory than one seal.
   for (let i = 1; i < 255; i++) segments.seal(seal!)
-  expect([segments.isBehind, segments.unsealedBytes]).toEqual([false, 255 * seal!.runs.recordBytes])
+  expect([segments.isBehind, segments.unsealedBytes]).toEqual([false, 255 * seal!.ranges.recordBytes])
   segments.seal(seal!)
   expect([segments.isBehind, node.resumes]).toEqual([true, 0])
   segments.restored()
@@ -25,9 +25,9 @@ it('The sealer is behind while more than 500,000 runs wait', () => {
   const { segments } = world.nodes[0]!
   world.publish(Array.from({ length: 5_000 }, (_, i) => ({ size: 2, key: `${i}` })))
   const [seal] = world.seals
-  let runs = seal!.runs.runs
-  for (; !segments.isBehind; runs += seal!.runs.runs) segments.seal(seal!)
-  expect([runs > 500_000, runs - seal!.runs.runs <= 500_000]).toEqual([true, true])
+  let runs = seal!.ranges.ranges
+  for (; !segments.isBehind; runs += seal!.ranges.ranges) segments.seal(seal!)
+  expect([runs > 500_000, runs - seal!.ranges.ranges <= 500_000]).toEqual([true, true])
 })
 
 it('A seal counts as waiting until its pages are synced', async () => {
@@ -100,13 +100,13 @@ it.each(['ENOSPC', 'EDQUOT'])('A write that fails with %s raises an alarm, and i
   const { isWritten } = segments.hold()
   const segment = world.machine.streams.segments()[0]!
   await expect(node.read(segment)).rejects.toMatchObject({ code: 'Overloaded' })
-  expect([isWritten(), segments.pages.lacksSpace, node.errors]).toEqual([
+  expect([isWritten(), segments.pages.isOutOfSpace, node.errors]).toEqual([
     false,
     true,
     [expect.stringContaining('space')],
   ])
   await world.sealed()
-  expect([(await node.read(segment))[0]!.body!.length, segments.pages.lacksSpace]).toEqual([5_000, false])
+  expect([(await node.read(segment))[0]!.body!.length, segments.pages.isOutOfSpace]).toEqual([5_000, false])
 })
 
 it('A sealer without disk space is not behind, so that the node can apply a deletion', async () => {
@@ -133,7 +133,7 @@ it('A repair without disk space serves its readers, and writes the pages later',
   expect([node.names, node.segments.incomplete]).toEqual([[], 1])
   node.disk.free = MIB
   await world.pass(3_000)
-  expect([node.names, node.segments.incomplete, node.segments.pages.lacksSpace]).toEqual([[segment.name], 0, false])
+  expect([node.names, node.segments.incomplete, node.segments.pages.isOutOfSpace]).toEqual([[segment.name], 0, false])
 })
 
 describe('the file of a segment that has left the state', () => {

@@ -1,7 +1,7 @@
 /** The transactions of producers in segments, with the sealer, the reader and the feeder. */
 import { expect, it, onTestFinished } from 'vitest'
 import { MessageReader } from '../../node/replica/body-reader.ts'
-import { Feeder } from '../../node/streams/feeder.ts'
+import { Backfiller } from '../../node/streams/backfiller.ts'
 import { producerScene } from '../machine/kafka/producers/scene.ts'
 import { entryOf } from '../machine/support/frames.ts'
 import { deliveriesOf } from '../machine/support/world.ts'
@@ -33,7 +33,7 @@ it('A group is fed only the committed messages of segments, and waits there befo
       sizes.push(...read.map(({ message }) => message.length))
     }
   }
-  const feeder = new Feeder({
+  const feeder = new Backfiller({
     clock: new NodeClock(world.scheduler, 0, 1),
     group: 0,
     machine: world.machine,

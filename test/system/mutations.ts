@@ -55,7 +55,7 @@ const sessions: readonly Mutation[] = [
 const sdk: readonly Mutation[] = [
   mutate('hold nothing over a reconnect', 'a hello lists what is still held, and the rest is dropped', [
     'client/session.ts',
-    'if (runs.length > 0) held.push({ consumer: incarnation, runs })',
+    'if (ranges.length > 0) held.push({ consumer: incarnation, runs: ranges })',
     '',
   ]),
   mutate('send nothing again on a new attachment', 'what was sent and has no outcome is sent again', [
@@ -95,7 +95,7 @@ const machine: readonly Mutation[] = [
     'make another dead letter of a rejection that is sent again',
     'a repeated settle finds nothing open (trap 40)',
     [
-      'node/machine/lifecycle/settle-run.ts',
+      'node/machine/lifecycle/settle-range.ts',
       '    if (!open.isOpen(row) || (',
       '    if ((item.outcome !== SettleOutcome.rejected && !open.isOpen(row)) || (',
     ],

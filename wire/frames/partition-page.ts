@@ -10,7 +10,7 @@ export interface PartitionRead {
   readonly partition: number
   readonly offset: number
   readonly end: number
-  /** The approximate size of the result, which may be smaller, or larger by up to one run (64 KiB or one message). */
+  /** The approximate size of the result, which may be smaller, or larger by up to one range (64 KiB or one message). */
   readonly bytesMax: number
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean

@@ -301,7 +301,7 @@ export class PublishFrame {
    * Number of the first message after message `i` that has another topic or other attributes, or `count`. Key, priority
    * and `dedupId` are ignored, since they usually differ from message to message.
    */
-  runEnd(i: number): number {
+  rangeEnd(i: number): number {
     const view = this.#view
     const topic = this.topicNumber(i)
     let at = this.#topicColumn + columns.topic * (i + 1)

@@ -485,7 +485,7 @@ export interface MessageSearch {
   /** The last log index to search. */
   readonly to?: number
   /**
-   * The indexes of the entries in which the message was found so far. The rest of the search looks only for feed
+   * The indexes of the entries in which the message was found so far. The rest of the search looks only for backfill
    * frames, which copy the message to groups.
    */
   readonly entries?: readonly number[]

@@ -75,7 +75,7 @@ export type DetachedCommand =
        */
       readonly batchesKeys?: boolean | undefined
       /**
-       * A receive that repeats this id within `limits.takeRepeatMs` gets the same deliveries with a new deadline,
+       * A receive that repeats this id within `limits.receiveRepeatMs` gets the same deliveries with a new deadline,
        * unless one of them has ended or was extended.
        */
       readonly requestId?: string | undefined

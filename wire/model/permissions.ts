@@ -99,12 +99,12 @@ export function loginNameProblem(noun: 'user' | 'token', name: string): string |
   return `the name of the ${noun} has a colon, white space or a control character in it`
 }
 
-export function isPatternPermission(right: string): right is PatternRight {
-  return Object.hasOwn(patternPermissions, right)
+export function isPatternPermission(permission: string): permission is PatternRight {
+  return Object.hasOwn(patternPermissions, permission)
 }
 
-export function isPlainPermission(right: string): right is PlainRight {
-  return Object.hasOwn(plainPermissions, right)
+export function isPlainPermission(permission: string): permission is PlainRight {
+  return Object.hasOwn(plainPermissions, permission)
 }
 
 /**
@@ -112,10 +112,10 @@ export function isPlainPermission(right: string): right is PlainRight {
  * in which case every name that it matches must be allowed. Without a subject, the permission must be granted for at
  * least one name.
  */
-export function includesPermission(rights: UserRights, right: Permission, subject?: string): boolean {
-  if (right === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
-  if (isPlainPermission(right)) return rights[right] === true
-  const patterns = rights[right] ?? []
+export function includesPermission(rights: UserRights, permission: Permission, subject?: string): boolean {
+  if (permission === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
+  if (isPlainPermission(permission)) return rights[permission] === true
+  const patterns = rights[permission] ?? []
   return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
 }
 
@@ -123,17 +123,18 @@ export function includesPermission(rights: UserRights, right: Permission, subjec
  * Whether the user has the permission for the subject (see `includesPermission`), and no denied pattern matches any
  * name that the subject stands for.
  */
-export function isAllowed(user: Permissions | undefined, right: Permission, subject?: string): boolean {
-  if (user === undefined || !includesPermission(user.rights, right, subject)) return false
-  if (subject === undefined || !isPatternPermission(right)) return true
-  return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
+export function isAllowed(user: Permissions | undefined, permission: Permission, subject?: string): boolean {
+  if (user === undefined || !includesPermission(user.rights, permission, subject)) return false
+  if (subject === undefined || !isPatternPermission(permission)) return true
+  return !user.denied?.[permission]?.some((pattern) => overlaps(pattern, subject))
 }
 
 /** The error text for a missing permission. */
-export function missingPermission(user: string, right: Permission, subject?: string): string {
-  if (isPlainPermission(right)) return `the user '${user}' lacks the right '${right}', ${plainPermissions[right]}`
-  const what = subject === undefined ? `any ${patternPermissions[right]}` : `'${subject}'`
-  return `the user '${user}' lacks the right '${right}' for ${what}`
+export function missingPermission(user: string, permission: Permission, subject?: string): string {
+  if (isPlainPermission(permission))
+    return `the user '${user}' lacks the right '${permission}', ${plainPermissions[permission]}`
+  const what = subject === undefined ? `any ${patternPermissions[permission]}` : `'${subject}'`
+  return `the user '${user}' lacks the right '${permission}' for ${what}`
 }
 
 /** The error text for a user whose permissions match the name of another session's exclusive queue. */
@@ -142,18 +143,18 @@ export function exclusiveMessagesText(queue: string): string {
 }
 
 /** Returns why this value is invalid for the permission, or undefined if it is valid. */
-export function permissionProblem(right: string, value: unknown): string | undefined {
-  if (isPlainPermission(right))
-    return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
-  if (!isPatternPermission(right)) {
+export function permissionProblem(permission: string, value: unknown): string | undefined {
+  if (isPlainPermission(permission))
+    return typeof value === 'boolean' ? undefined : `the right '${permission}' is not true or false`
+  if (!isPatternPermission(permission)) {
     return `there is no such right; there are ${[...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].join(', ')}`
   }
-  if (!Array.isArray(value)) return `the right '${right}' is not a list of patterns`
-  if (value.length > limits.rightPatternsMax) {
-    return `the right '${right}' has more than ${limits.rightPatternsMax} patterns`
+  if (!Array.isArray(value)) return `the right '${permission}' is not a list of patterns`
+  if (value.length > limits.permissionPatternsMax) {
+    return `the right '${permission}' has more than ${limits.permissionPatternsMax} patterns`
   }
   for (const pattern of value as readonly unknown[]) {
-    if (typeof pattern !== 'string') return `a pattern of the right '${right}' is not a string`
+    if (typeof pattern !== 'string') return `a pattern of the right '${permission}' is not a string`
     const problem = patternProblem(pattern)
     if (problem !== undefined) return problem
   }
@@ -161,8 +162,8 @@ export function permissionProblem(right: string, value: unknown): string | undef
 }
 
 /** Returns why these patterns cannot be denied, or undefined if they can. */
-export function deniedProblem(right: string, value: unknown): string | undefined {
-  if (isPatternPermission(right)) return permissionProblem(right, value)
+export function deniedProblem(permission: string, value: unknown): string | undefined {
+  if (isPatternPermission(permission)) return permissionProblem(permission, value)
   return `only these rights have patterns to deny: ${Object.keys(patternPermissions).join(', ')}`
 }
 

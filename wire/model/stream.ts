@@ -170,7 +170,7 @@ export interface StreamMetadata {
    */
   readonly protocol: string | undefined
   /** Whether the stream is not bound to its own name only by default, and not by an explicit choice. */
-  readonly lacksBinding: boolean
+  readonly isBindingMissing: boolean
   /** The opaque settings of an adapter, or the empty string. */
   readonly config: string
 }

@@ -128,10 +128,10 @@ export class Namespace {
 /** Whether the user has a permission for any name in the virtual host. */
 export function mayUseHost({ rights, denied }: Permissions, prefix: string): boolean {
   const names = allOf(prefix)
-  return (['queues', 'publish'] as const).some((right) => {
+  return (['queues', 'publish'] as const).some((permission) => {
     return (
-      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
-      !denied?.[right]?.some((pattern) => covers(pattern, names))
+      rights[permission]?.some((pattern) => overlaps(pattern, names)) &&
+      !denied?.[permission]?.some((pattern) => covers(pattern, names))
     )
   })
 }

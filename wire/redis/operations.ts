@@ -224,7 +224,7 @@ export interface SealedIds {
   /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
   /**
-   * `runs` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
+   * `ranges` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
    * ids, provided that it has found at least one entry.
    */
   readonly isFull?: boolean | undefined

@@ -99,7 +99,7 @@ interface Counted {
 }
 
 interface Entries {
-  readonly runs: readonly EntryRange[]
+  readonly ranges: readonly EntryRange[]
 }
 
 export interface Results extends Record<OperationType, object> {

@@ -232,11 +232,11 @@ export class TokenWriter {
 
   /** Continues in a new buffer, which begins with the last `written` bytes. */
   #move(size: number, written: number): void {
-    const former = this.#bytes
+    const previous = this.#bytes
     const bytes = size > BUFFER_BYTES ? takeBuffer(size) : new Uint8Array(size)
-    bytes.set(former.subarray(this.#at - written, this.#at))
-    if (former === this.#shared) this.#sharedAt = this.#at - written
-    else releaseBuffer(former)
+    bytes.set(previous.subarray(this.#at - written, this.#at))
+    if (previous === this.#shared) this.#sharedAt = this.#at - written
+    else releaseBuffer(previous)
     if (size === BUFFER_BYTES) this.#shared = bytes
     this.#use(bytes, 0)
     this.#at = written

@@ -4,7 +4,7 @@ import type { Clock } from '../shared/adapter.ts'
 
 const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
 /** The header of AMQP 0-9. Such clients continue like 0-9-1 clients, so RabbitMQ accepts them too. */
-const FORMER_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
+const LEGACY_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
 
 /**
  * Calls `accept` if the client's header is that of AMQP 0-9-1, and `refuse` otherwise. As the specification requires,
@@ -24,7 +24,7 @@ export function awaitHeader(
     if (header === null) return
     cancel()
     socket.off('readable', onReadable).off('error', destroy).off('close', cancel)
-    if (header.equals(HEADER) || header.equals(FORMER_HEADER)) accept()
+    if (header.equals(HEADER) || header.equals(LEGACY_HEADER)) accept()
     else refuse(HEADER)
   }
   socket.on('readable', onReadable).on('error', destroy).on('close', cancel)

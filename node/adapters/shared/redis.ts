@@ -29,7 +29,7 @@ export interface RedisServices {
   /**
    * Reads the entries of each range of a stream, from the log or from segments. Otherwise it works like `messagesAt`.
    */
-  entriesOf(runs: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
+  entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
   /**
    * Calls `onChange` when a list may have a new message, or a stream has changed. The call comes while the machine
    * applies a log entry, so the callback must only note the change. A name can have one watcher at a time. Returns a

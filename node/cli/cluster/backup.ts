@@ -154,16 +154,16 @@ function checkVerification(
     printNote(loss)
   }
   if (missingEntries === 0) return
-  if (acceptLoss) return printNote(lacks(missingEntries))
+  if (acceptLoss) return printNote(describeMissing(missingEntries))
   // A running node that knows of the damage refuses further backups, unless it has only lost messages of streams.
   const advice =
     data === undefined
       ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss (for messages of streams, --accept-loss is enough)'
       : 'back up the rest with --accept-loss'
-  throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
+  throw new MeshError('Precondition', `${describeMissing(missingEntries)}: ${advice}`)
 }
 
-function lacks(entries: number): string {
+function describeMissing(entries: number): string {
   return `the backup lacks the messages of ${entries} log entries, which are damaged on the disk of its node`
 }
 
@@ -189,7 +189,7 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
   const { madeAt, queues, messages, streams, streamMessages, missingEntries } = report
   for (const loss of lossesOfStreams(report)) printNote(loss)
-  if (missingEntries !== undefined) printNote(lacks(missingEntries))
+  if (missingEntries !== undefined) printNote(describeMissing(missingEntries))
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
   await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)

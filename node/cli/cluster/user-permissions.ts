@@ -60,7 +60,7 @@ function changesOf(
   user: UserInfo,
   requested: UserRights,
   isGiven: boolean,
-  change: (right: PatternRight, former: Patterns, patterns: readonly string[]) => Patterns,
+  change: (right: PatternRight, previous: Patterns, patterns: readonly string[]) => Patterns,
 ): UserChanges {
   const rights: Record<string, boolean | readonly string[]> = {}
   const exceptions: Record<string, readonly string[]> = {}
@@ -69,11 +69,11 @@ function changesOf(
       rights[right] = isGiven
       continue
     }
-    const former = { allowed: user.rights[right] ?? [], denied: user.denied?.[right] ?? [] }
-    const { allowed, denied } = change(right, former, requested[right] ?? [])
+    const previous = { allowed: user.rights[right] ?? [], denied: user.denied?.[right] ?? [] }
+    const { allowed, denied } = change(right, previous, requested[right] ?? [])
     rights[right] = allowed
     // Denied patterns need machine version 5, so they are sent only if they change.
-    if (denied.length !== former.denied.length) exceptions[right] = denied
+    if (denied.length !== previous.denied.length) exceptions[right] = denied
   }
   return { rights, denied: exceptions }
 }

@@ -108,11 +108,11 @@ function addSecretOptions(command: Command): Command {
 }
 
 function addPermissionOptions(command: Command): Command {
-  const collect = (pattern: string, former: readonly string[] = []) => [...former, pattern]
-  for (const right of Object.keys(patternPermissions) as PatternRight[]) {
-    command.option(`--${right} <pattern>`, texts[right], collect)
+  const collect = (pattern: string, previous: readonly string[] = []) => [...previous, pattern]
+  for (const permission of Object.keys(patternPermissions) as PatternRight[]) {
+    command.option(`--${permission} <pattern>`, texts[permission], collect)
   }
-  for (const [right, text] of Object.entries(plainPermissions)) command.option(`--${right}`, text)
+  for (const [permission, text] of Object.entries(plainPermissions)) command.option(`--${permission}`, text)
   return command
 }
 
@@ -171,7 +171,7 @@ async function listUsers(options: SessionOptions & { readonly json?: boolean }):
 function describePermissions({ rights, denied = {} }: UserInfo): string {
   const describe = (all: UserRights) => {
     const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== false)
-    return given.map(([right, value]) => (Array.isArray(value) ? `${right}=${value.join(',')}` : right))
+    return given.map(([permission, value]) => (Array.isArray(value) ? `${permission}=${value.join(',')}` : permission))
   }
   return [...describe(rights), ...describe(denied).map((text) => `denied:${text}`)].join(' ')
 }
@@ -185,7 +185,7 @@ async function addUser(
   name: string,
   options: SecretOptions & PermissionOptions & QuotaOptions & SessionOptions,
 ): Promise<void> {
-  const changes = { ...(await secretsOf(options)), rights: rightsOf(options), quotas: quotasOf(options) }
+  const changes = { ...(await secretsOf(options)), rights: permissionsOf(options), quotas: quotasOf(options) }
   const key = await withClient(options, async (client) => {
     const isKnown = (await client.admin.users()).some(({ user }) => user === name)
     if (isKnown) throw new MeshError('Precondition', `there is a user '${name}' already`)
@@ -239,13 +239,15 @@ async function changePermissions(
   options: PermissionOptions & SessionOptions,
   isGrant: boolean,
 ): Promise<void> {
-  const requested = rightsOf(options)
+  const requested = permissionsOf(options)
   if (Object.keys(requested).length === 0) {
-    const all = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].map((right) => `--${right}`)
+    const all = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].map(
+      (permission) => `--${permission}`,
+    )
     throw new MeshError('Validation', `name a permission: ${all.join(', ')}`)
   }
-  for (const [right, value] of Object.entries(requested)) {
-    rejectProblem(permissionProblem(right, value))
+  for (const [permission, value] of Object.entries(requested)) {
+    rejectProblem(permissionProblem(permission, value))
   }
   await withClient(options, async (client) => {
     const { changes, notes } = (isGrant ? allow : deny)(await userNamed(client, name), requested)
@@ -280,7 +282,7 @@ async function secretsOf({
   return { password: await readNewPassword(newPasswordFile), tokens }
 }
 
-function rightsOf(options: PermissionOptions): UserRights {
+function permissionsOf(options: PermissionOptions): UserRights {
   const names = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
   return Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
 }

@@ -34,14 +34,14 @@ export interface SentFrame {
   /** The sequence number of the frame's first message. */
   readonly first: number
   readonly count: number
-  /** True for a feed frame, which does not come from the publisher but copies messages from a stream to a group. */
-  readonly isFeed: boolean
+  /** True for a backfill frame, which does not come from the publisher but copies messages from a stream to a group. */
+  readonly isBackfill: boolean
 }
 
 /**
  * The publisher's frame may be in the log more than once, since it is sent again after a lost link. Only one copy takes
  * effect, and the queues refer to that one. So the search ends where a queue has the message, unless there are streams:
- * each feed frame, which backfills a group from its stream, puts the message into the log again.
+ * each backfill frame, which backfills a group from its stream, puts the message into the log again.
  *
  * `isVisible` filters the copies for a user with limited permissions. Such a user gets the topic only together with a
  * copy.
@@ -81,12 +81,12 @@ export async function findMessage(
     return { ...(published && isShown && { published }), ...rest }
   }
   /**
-   * Searches the feed frames at or after the log index `start` for further entries with the message. Returns the copies
-   * from those entries and from the `known` ones.
+   * Searches the backfill frames at or after the log index `start` for further entries with the message. Returns the
+   * copies from those entries and from the `known` ones.
    */
-  const withFeeds = async (known: readonly number[], start: number) => {
+  const withBackfills = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
-    const candidates = await runInSlices(clock, machine.queues.fedEntries())
+    const candidates = await runInSlices(clock, machine.queues.backfilledEntries())
     const endMs = clock.now() + SEARCH_MS
     for (const index of candidates.filter((each) => each >= start && each <= to)) {
       if (entries.size >= ENTRIES_MAX) break
@@ -102,9 +102,9 @@ export async function findMessage(
     return answer({ copies: await copiesAt(positions), ...(isKnown !== undefined && { isKnown }) })
   }
   const finish = ({ index }: Entry, copies: readonly FoundCopy[]) =>
-    machine.streams.count === 0 ? answer({ copies }) : withFeeds([index], entryIndexOf(session))
+    machine.streams.count === 0 ? answer({ copies }) : withBackfills([index], entryIndexOf(session))
   if (isKnown === false) return answer({ copies: [], isKnown })
-  if (sought.entries !== undefined) return await withFeeds(sought.entries, from)
+  if (sought.entries !== undefined) return await withBackfills(sought.entries, from)
   const near = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : []
   const likely = near.find((sent) => has(sent, sequence))?.entry
   const found = likely === undefined ? [] : await copiesIn(likely)
@@ -137,7 +137,7 @@ export function wasApplied(machine: Machine, session: number, sequence: number):
  * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns that
  * frame and the session's other frames from the same read. Where a probe finds no frame of the session, the earlier
  * half is searched first. The search may fail if the session seldom publishes, or if frames were resent. A full scan is
- * needed then. The search ignores feed frames, which repeat old sequence numbers.
+ * needed then. The search ignores backfill frames, which repeat old sequence numbers.
  */
 export async function bisect(
   bodies: BodyReader,
@@ -165,7 +165,7 @@ export function has({ first, count }: SentFrame, sequence: number): boolean {
 }
 
 const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.batch, FrameKind.pipeline, FrameKind.fire]
-const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.feed]
+const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
 /** Returns the frames with messages of these sessions or schedules. */
 export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KINDS_WITH_MESSAGES): SentFrame[] {
@@ -186,7 +186,7 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
       frame: number,
       first,
       count: frame.numbersEnd,
-      isFeed: kind === FrameKind.feed,
+      isBackfill: kind === FrameKind.backfill,
     })
   }
   return frames

@@ -66,17 +66,17 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
 async function linkAt({ machine, reader }: ChainSource, stream: string, offset: number): Promise<Link | undefined> {
   const makePlan = () => {
     const place = machine.streams.placeOf(stream, offset)
-    if (place === undefined) return { runs: [] }
+    if (place === undefined) return { ranges: [] }
     if (!('envelope' in place))
-      return { runs: [], sealed: { partition: 0, segment: place, offset, end: offset + 1, skipped: [] } }
+      return { ranges: [], sealed: { partition: 0, segment: place, offset, end: offset + 1, skipped: [] } }
     const position = place.position + offset - place.offset
-    return { runs: [{ partition: 0, offset, count: 1, index: place.index, position }], run: place }
+    return { ranges: [{ partition: 0, offset, count: 1, index: place.index, position }], range: place }
   }
   const { plan, record, messages, lost } = await reader.readPlanned(stream, makePlan, 1)
   if (lost !== undefined) return { lostUntil: offset + 1 }
-  const [run, found] = [record ?? plan.run, messages[0]]
-  if (run === undefined || found === undefined) return undefined
+  const [range, found] = [record ?? plan.range, messages[0]]
+  if (range === undefined || found === undefined) return undefined
   // Copy a sealed message, because a view would keep all the segment pages that were read in memory.
   const message = record === undefined ? found : { ...found, message: new Uint8Array(found.message) }
-  return { message, previous: offset > run.offset ? offset - 1 : run.previous }
+  return { message, previous: offset > range.offset ? offset - 1 : range.previous }
 }

@@ -6,8 +6,8 @@
  * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
  * search for a message ends at a frame in which its publisher says that it has seen the outcome.
  *
- * Each feed frame, which backfills a group from its stream, puts a message into the log again, and a queue may have a
- * copy from each. So if there are streams, the scan goes on through all entries that may have feed frames.
+ * Each backfill frame, which backfills a group from its stream, puts a message into the log again, and a queue may have
+ * a copy from each. So if there are streams, the scan goes on through all entries that may have backfill frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
@@ -30,7 +30,7 @@ interface Candidate {
   readonly id: MessageId
   readonly index: number
   readonly position: number
-  readonly isFeed: boolean
+  readonly isBackfill: boolean
 }
 
 /** The state of a search between two queries. */
@@ -45,8 +45,8 @@ interface Progress {
   readonly skipped: number
   /** The messages for which the publisher's own frame has not been found yet. */
   readonly ids: readonly MessageId[]
-  /** The other sought messages. Further copies of them can only be in feed frames. */
-  readonly fedIds: readonly MessageId[]
+  /** The other sought messages. Further copies of them can only be in backfill frames. */
+  readonly backfilledIds: readonly MessageId[]
 }
 
 type LocateQuery = Pick<Query, 'name' | 'messages' | 'withBodies' | 'after' | 'unread'>
@@ -91,16 +91,16 @@ async function locateInQueue(
   const { messages, read } = await readCopies(bodies, copies.slice(progress.skipped), withBodies)
   const skipped = progress.skipped + read
   if (skipped < copies.length) return { messages, next: textOf({ ...progress, skipped }) }
-  const published = candidates.filter((each) => !each.isFeed && copies.some((copy) => isAt(copy, each)))
+  const published = candidates.filter((each) => !each.isBackfill && copies.some((copy) => isAt(copy, each)))
   const found = new Set(published.map(({ id }) => id))
   const left = ids.filter((id) => !found.has(id))
-  const fedIds = machine.streams.count === 0 ? [] : allOf(progress).filter((id) => !left.includes(id))
-  if (left.length + fedIds.length === 0 || from > progress.to) return { messages }
-  return { messages, next: textOf({ from, to: progress.to, skipped: 0, ids: left, fedIds }) }
+  const backfilledIds = machine.streams.count === 0 ? [] : allOf(progress).filter((id) => !left.includes(id))
+  if (left.length + backfilledIds.length === 0 || from > progress.to) return { messages }
+  return { messages, next: textOf({ from, to: progress.to, skipped: 0, ids: left, backfilledIds }) }
 }
 
-function allOf({ ids, fedIds }: Progress): MessageId[] {
-  return [...ids, ...fedIds]
+function allOf({ ids, backfilledIds }: Progress): MessageId[] {
+  return [...ids, ...backfilledIds]
 }
 
 function isAt({ handle }: QueuedCopy, { index, position }: Candidate): boolean {
@@ -132,7 +132,7 @@ async function begin(
     to: machine.appliedIndex,
     skipped: 0,
     ids: [...ids.values()],
-    fedIds: [],
+    backfilledIds: [],
   }
 }
 
@@ -157,8 +157,8 @@ async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise
 
 async function scan({ machine, bodies, clock }: MessageSource, name: string, progress: Progress): Promise<Step> {
   const all = allOf(progress)
-  const onlyFed = progress.ids.length === 0
-  const finding = all.length === 0 ? undefined : machine.queues.entriesOf(name, onlyFed)
+  const onlyBackfilled = progress.ids.length === 0
+  const finding = all.length === 0 ? undefined : machine.queues.entriesOf(name, onlyBackfilled)
   const indexes = finding === undefined ? [] : await runInSlices(clock, finding)
   let passed = 0
   /** Returns the index of the first entry at or after `index` that the queue refers to. */
@@ -171,14 +171,14 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
   const sessions = new Set(all.map(({ session }) => session))
   let { ids } = progress
   let from = nextFrom(Math.max(progress.from, firstIndexOf(all)))
-  const hasAll = () => ids.every((id) => candidates.some((each) => each.id === id && !each.isFeed))
-  while (from <= progress.to && (onlyFed || !hasAll())) {
+  const hasAll = () => ids.every((id) => candidates.some((each) => each.id === id && !each.isBackfill))
+  while (from <= progress.to && (onlyBackfilled || !hasAll())) {
     const entries = await bodies.read(from)
     for (const sent of entries.flatMap((entry) => framesOf(entry, sessions))) {
-      for (const id of sent.isFeed ? all : ids) {
+      for (const id of sent.isBackfill ? all : ids) {
         if (id.session !== sent.session) continue
         if (has(sent, id.sequence)) candidates.push(candidateOf(id, sent))
-        else if (sent.seen >= id.sequence && !sent.isFeed) ids = ids.filter((each) => each !== id)
+        else if (sent.seen >= id.sequence && !sent.isBackfill) ids = ids.filter((each) => each !== id)
       }
     }
     from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)
@@ -192,8 +192,8 @@ function firstIndexOf(ids: readonly MessageId[]): number {
   return Math.max(1, Math.min(...ids.map(({ session }) => entryIndexOf(session))))
 }
 
-function candidateOf(id: MessageId, { entry, frame, first, isFeed }: SentFrame): Candidate {
-  return { id, index: entry.index, position: messagePosition(frame, id.sequence - first), isFeed }
+function candidateOf(id: MessageId, { entry, frame, first, isBackfill }: SentFrame): Candidate {
+  return { id, index: entry.index, position: messagePosition(frame, id.sequence - first), isBackfill }
 }
 
 function textOf(progress: Progress): string {
@@ -207,5 +207,5 @@ function progressOf(text: string): Progress {
     Math.abs(Math.trunc(each)),
   )
   const ids = rest.flatMap((session, i) => (i % 2 === 0 ? [{ session, sequence: rest[i + 1] ?? 0 }] : []))
-  return { from, to, skipped, ids: ids.slice(0, count), fedIds: ids.slice(count) }
+  return { from, to, skipped, ids: ids.slice(0, count), backfilledIds: ids.slice(count) }
 }

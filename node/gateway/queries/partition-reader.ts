@@ -15,14 +15,14 @@ import {
   isInSpans,
   type Machine,
   type PartitionView,
-  type PlannedRun,
+  type PlannedRange,
   type ReadPlan,
   type SealedRange,
   type StreamSegment,
   spanAround,
 } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
-import type { StoredRun } from '../../streams/record.ts'
+import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
 /** The limits of one answer. A larger message gets an answer of its own. */
@@ -31,10 +31,12 @@ export const PAGE_MESSAGES_MAX = 4_096
 
 /** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
 const ENTRY_WAIT_MS = 2_000
-/** A message is copied out of its log entry if the entry is more than this many times larger than the message's run. */
+/**
+ * A message is copied out of its log entry if the entry is more than this many times larger than the message's range.
+ */
 const SPARSE_FACTOR = 32
-/** The most runs of the log that one step of `readPinned` reads. */
-const RUNS_PER_READ = 1_024
+/** The most ranges of the log that one step of `readPinned` reads. */
+const RANGES_PER_READ = 1_024
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
@@ -44,12 +46,12 @@ export interface PartitionReaderOptions {
   readonly clock: Clock
 }
 
-/** Where the next messages of a reader are: in a segment, or in runs of the log. */
-type Plan = Pick<ReadPlan, 'runs' | 'sealed'>
+/** Where the next messages of a reader are: in a segment, or in ranges of the log. */
+type Plan = Pick<ReadPlan, 'ranges' | 'sealed'>
 
 interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges'> {
   /** The first record that was read from a segment. */
-  readonly record?: StoredRun | undefined
+  readonly record?: StoredRange | undefined
   /** Set if the read stopped at messages that this node does not have. */
   readonly missing?: OffsetRange
   /** Whether no other member has the missing messages either. */
@@ -94,7 +96,7 @@ export class PartitionReader {
     const plan = makePlan()
     const { missing, isLost, ...page } = await (plan.sealed
       ? this.#sealed(plan.sealed, bytesMax)
-      : this.#logged(plan.runs))
+      : this.#logged(plan.ranges))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The missing messages may have been sealed or removed during the read. Then a new plan begins elsewhere.
     if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax)
@@ -110,7 +112,7 @@ export class PartitionReader {
     const messages: Uint8Array[] = []
     const left = ranges.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
     for (let first = 0; first < left.length; ) {
-      const page = await this.#logged(left.slice(first, first + RUNS_PER_READ))
+      const page = await this.#logged(left.slice(first, first + RANGES_PER_READ))
       if (page.messages.length === 0) throw new MeshError('Overloaded', 'this node does not have the message any more')
       for (const { message } of page.messages) {
         onBytes?.(message.length)
@@ -122,21 +124,21 @@ export class PartitionReader {
     return messages
   }
 
-  /** Yields the stored runs that cover the offsets from `first` to `end` (exclusive) of a pinned segment. */
-  async *pinnedRuns(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRun> {
+  /** Yields the stored ranges that cover the offsets from `first` to `end` (exclusive) of a pinned segment. */
+  async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange> {
     const size = segment.bytes / (segment.next - segment.first)
     for (let offset = first; offset < end; ) {
       const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
       const read = await this.#options.segments().read(segment, offset, bytes, end - offset)
-      if (!('runs' in read)) {
+      if (!('ranges' in read)) {
         // A node that is short of disk space deletes the files of removed segments even if they are pinned.
         const isKept = this.#options.replica.machine.streams.segments().some(({ name }) => name === segment.name)
         if (!isKept) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
         throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
       }
-      for (const run of read.runs) {
-        if (offset < end) yield run
-        offset = run.offset + run.count
+      for (const range of read.ranges) {
+        if (offset < end) yield range
+        offset = range.offset + range.count
       }
     }
   }
@@ -179,7 +181,7 @@ export class PartitionReader {
 
   async #sealed({ partition, segment, offset: from, end, skipped }: SealedRange, bytesMax: number): Promise<Bodies> {
     const read = await this.#options.segments().read(segment, from, bytesMax, PAGE_MESSAGES_MAX)
-    if (!('runs' in read)) {
+    if (!('ranges' in read)) {
       return {
         messages: [],
         ranges: [],
@@ -189,27 +191,27 @@ export class PartitionReader {
     }
     const messages: OutgoingDelivery[] = []
     const ranges: Ranges = []
-    for (const run of read.runs) {
-      const { offset, count } = run
+    for (const range of read.ranges) {
+      const { offset, count } = range
       for (let first = Math.max(from, offset), last = 0; first < Math.min(end, offset + count); first = last) {
         last = Math.min(end, offset + count, spanAround(skipped, first)[1])
-        const isPassed = run.isMarker || isInSpans(skipped, first)
-        if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(run, i - offset))
+        const isPassed = range.isMarker || isInSpans(skipped, first)
+        if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(range, i - offset))
         addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
       }
     }
-    return { messages, ranges, record: read.runs[0] }
+    return { messages, ranges, record: read.ranges[0] }
   }
 
   /**
-   * Reads the runs from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
+   * Reads the ranges from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
    */
-  async #logged(runs: readonly PlannedRun[]): Promise<Bodies> {
+  async #logged(planned: readonly PlannedRange[]): Promise<Bodies> {
     const reader = new MessageReader()
     const messages: OutgoingDelivery[] = []
     const ranges: Ranges = []
     let bytes = 0
-    for (const { partition, offset, count, index, position, tombstone } of runs) {
+    for (const { partition, offset, count, index, position, tombstone } of planned) {
       if (count === 0) addRange(ranges, partition, offset, 0)
       const entry =
         tombstone || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
@@ -246,8 +248,8 @@ export class PartitionReader {
   }
 }
 
-function startOf({ sealed, runs }: Plan): string {
-  const first = sealed ?? runs[0]
+function startOf({ sealed, ranges }: Plan): string {
+  const first = sealed ?? ranges[0]
   return `${sealed?.segment.name} ${first?.partition} ${first?.offset}`
 }
 
@@ -272,12 +274,12 @@ export function pageBytesOf({ message, topic, key, exchange }: OutgoingDelivery)
   return rowBytes(message, topic, key) + (exchange?.length ?? 0)
 }
 
-function messageOf(run: StoredRun, i: number): OutgoingDelivery {
-  const { session, sequence, publishedMs: wallMs, messages } = run
-  const { topic, exchange, key, priority } = run.envelope
+function messageOf(range: StoredRange, i: number): OutgoingDelivery {
+  const { session, sequence, publishedMs: wallMs, messages } = range
+  const { topic, exchange, key, priority } = range.envelope
   return { session, sequence: sequence + i, wallMs, topic, attempt: 1, message: messages![i]!, exchange, key, priority }
 }
 
-function tombstoneOf({ key, wallMs }: NonNullable<PlannedRun['tombstone']>, offset: number): OutgoingDelivery {
+function tombstoneOf({ key, wallMs }: NonNullable<PlannedRange['tombstone']>, offset: number): OutgoingDelivery {
   return { session: 0, sequence: offset, wallMs, topic: '', attempt: 1, message: NO_BYTES, key }
 }

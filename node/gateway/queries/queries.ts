@@ -314,7 +314,8 @@ export class Queries implements QueryHandler {
       if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
       const frame = encodeSessionFrame(FrameKind.answer, { id: query.id, value: read() })
       const isLarge = LARGE_ANSWERS.includes(query.what) || isPaged(query)
-      if (isLarge && !session.takes(frame)) throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
+      if (isLarge && !session.accepts(frame))
+        throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
       if (!isLarge && frame.length > ANSWER_BYTES_MAX) throw tooLong()
       session.send(frame)
       return frame.length

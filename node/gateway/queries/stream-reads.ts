@@ -67,8 +67,8 @@ export class StreamReads {
       if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
       // Continue the next search where this one ended. This also pins the start of a reader that asked for the oldest
       // offset, so that it misses no message that arrives now.
-      if (plan.searched !== undefined || plan.runs.length === 0) unseen = { ...cursor, offsets: plan.offsets }
-      if (plan.runs.length > 0 || plan.searched?.isAtEnd === false) return true
+      if (plan.searched !== undefined || plan.ranges.length === 0) unseen = { ...cursor, offsets: plan.offsets }
+      if (plan.ranges.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
     }
     if (isReadable()) return done(unseen)
@@ -86,10 +86,10 @@ export class StreamReads {
     const { key } = cursor
     if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
-    const { offsets, gap = page.lost, searched, runs } = page.plan
+    const { offsets, gap = page.lost, searched, ranges } = page.plan
     if (gap !== undefined) return gapAt(offsets, gap)
     if (searched === undefined) return pageOf(offsets, page)
-    if (page.messages.length < runs.length) return { ...pageOf(offsets, page), isAtEnd: false }
+    if (page.messages.length < ranges.length) return { ...pageOf(offsets, page), isAtEnd: false }
     return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }
   }
 
@@ -97,10 +97,10 @@ export class StreamReads {
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
     const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
       const row = this.store(name).get(key)
-      if (row === undefined) return { runs: [] }
+      if (row === undefined) return { ranges: [] }
       const { offset, index, position, timeMs, wallMs, expiresMs } = row
       const expiry = Number.isFinite(expiresMs) && { expiresMs: wallMs + expiresMs - timeMs }
-      return { runs: [{ partition: 0, offset, count: 1, index, position }], value: { offset, wallMs, ...expiry } }
+      return { ranges: [{ partition: 0, offset, count: 1, index, position }], value: { offset, wallMs, ...expiry } }
     })
     if (lost)
       throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)

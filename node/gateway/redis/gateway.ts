@@ -66,14 +66,14 @@ export class RedisGateway {
     }
   }
 
-  async entriesOf(runs: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
+  async entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
     const logged = await this.messagesAt(
-      runs.flatMap(({ place }) => place ?? []),
+      ranges.flatMap(({ place }) => place ?? []),
       onBytes,
     )
     const all: Entry[][] = []
     let taken = 0
-    for (const { offset, count, id, place, segment } of runs) {
+    for (const { offset, count, id, place, segment } of ranges) {
       if (segment === undefined) {
         all.push(Array.from({ length: count }, (_, i) => ({ id: id! + BigInt(i), message: place && logged[taken++] })))
         continue

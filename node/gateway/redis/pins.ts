@@ -37,7 +37,8 @@ export class Pins {
     const segments = new Set([...this.#segments].flat())
     for (const result of [...this.#results.values()].flat().flatMap(({ results }) => results.flat())) {
       for (const { index, position, count } of placesOf(result)) live.add(index, position, count)
-      if ('runs' in result) for (const { segment } of result.runs) if (segment) segments.add(segment as StreamSegment)
+      if ('ranges' in result)
+        for (const { segment } of result.ranges) if (segment) segments.add(segment as StreamSegment)
     }
     for (const segment of segments) live.segments.push(segment)
     return live.size + segments.size > 0 ? [live] : []
@@ -46,7 +47,7 @@ export class Pins {
 
 function placesOf(result: Result): readonly LogRange[] {
   if ('places' in result) return result.places
-  if ('runs' in result) return result.runs.flatMap(({ place }) => place ?? [])
+  if ('ranges' in result) return result.ranges.flatMap(({ place }) => place ?? [])
   if ('messages' in result) return result.messages.map(({ index, position }) => ({ index, position, count: 1 }))
   return 'place' in result && result.place !== undefined ? [result.place] : []
 }

@@ -48,11 +48,11 @@ export class SealedReads {
 
   async entries(segment: StreamSegment, first: number, count: number): Promise<Entry[]> {
     const entries: Entry[] = []
-    for await (const run of this.#reader.pinnedRuns(segment, first, first + count)) {
-      const end = run.isMarker ? 0 : Math.min(first + count, run.offset + run.count)
-      for (let offset = Math.max(first, run.offset); offset < end; offset++) {
-        const id = idAt(run, offset)
-        entries.push({ id, message: run.messages![offset - run.offset]! })
+    for await (const range of this.#reader.pinnedRanges(segment, first, first + count)) {
+      const end = range.isMarker ? 0 : Math.min(first + count, range.offset + range.count)
+      for (let offset = Math.max(first, range.offset); offset < end; offset++) {
+        const id = idAt(range, offset)
+        entries.push({ id, message: range.messages![offset - range.offset]! })
         this.#remember(segment, id, offset)
       }
     }
@@ -68,31 +68,31 @@ export class SealedReads {
       const found = [...(await this.#offsetsOf(segments, need.ids))]
       return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
     }
-    const runs = new Map(known.runs.map((run) => [run[0], run]))
+    const ranges = new Map(known.runs.map((range) => [range[0], range]))
     let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
-    let bytes = known.runs.reduce((sum, run) => sum + (this.#bytes.get(run) ?? 0), 0)
+    let bytes = known.runs.reduce((sum, range) => sum + (this.#bytes.get(range) ?? 0), 0)
     const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
     const end = need.offset + (known.isFull ? EXTRA_IDS : wanted)
     const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
     for (const segment of segments) {
       if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
-      for await (const run of this.#reader.pinnedRuns(
+      for await (const range of this.#reader.pinnedRanges(
         segment,
         Math.max(need.offset, segment.first),
         Math.min(end, segment.next),
       )) {
-        if (runs.has(run.offset)) continue
-        const provided: IdRange = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
-        const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
-        runs.set(run.offset, provided)
+        if (ranges.has(range.offset)) continue
+        const provided: IdRange = [range.offset, range.count, range.isMarker ? '' : idText(idAt(range, range.offset))]
+        const size = range.messages!.reduce((sum, { length }) => sum + length, 0)
+        ranges.set(range.offset, provided)
         this.#bytes.set(provided, size)
-        ids += run.count
+        ids += range.count
         bytes += size
         if (bytes >= bytesMax) break
       }
     }
     const isFull = ids >= IDS_MAX || bytes >= BYTES_MAX
-    return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]), isFull }
+    return { ...known, runs: [...ranges.values()].sort((a, b) => a[0] - b[0]), isFull }
   }
 
   async #offsetsOf(segments: readonly StreamSegment[], ids: readonly bigint[]): Promise<Map<bigint, number>> {
@@ -127,17 +127,17 @@ export class SealedReads {
     const segment = segments.findLast(({ first }) => first <= middle)!
     const bytes = Math.min(READ_BYTES_MAX, SEARCH_BYTES_PER_ID * ids.length)
     const read = await this.#segments().read(segment, middle, bytes, high - middle)
-    if (!('runs' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
-    const [first, last] = [read.runs[0]!, read.runs.at(-1)!]
+    if (!('ranges' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
+    const [first, last] = [read.ranges[0]!, read.ranges.at(-1)!]
     const firstId = idAt(first, first.offset)
     const lower = ids.filter((id) => id < firstId)
     let i = lower.length
-    for (const run of read.runs) {
-      const runId = idAt(run, run.offset)
-      for (; i < ids.length && ids[i]! < runId + BigInt(run.count); i++) {
+    for (const range of read.ranges) {
+      const rangeId = idAt(range, range.offset)
+      for (; i < ids.length && ids[i]! < rangeId + BigInt(range.count); i++) {
         const id = ids[i]!
-        found.set(id, run.offset + Math.max(0, Number(id - runId)))
-        if (id >= runId) this.#remember(segment, id, found.get(id)!)
+        found.set(id, range.offset + Math.max(0, Number(id - rangeId)))
+        if (id >= rangeId) this.#remember(segment, id, found.get(id)!)
       }
     }
     await within(lower, low, first.offset)

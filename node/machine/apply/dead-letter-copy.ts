@@ -1,6 +1,6 @@
 /**
- * Applies a feed frame that names a stream. Such a frame has the leader's copy of the oldest dead letter that waits for
- * the stream. A stream needs the exact size of a message and stores no dead-letter records, so it cannot store a
+ * Applies a backfill frame that names a stream. Such a frame has the leader's copy of the oldest dead letter that waits
+ * for the stream. A stream needs the exact size of a message and stores no dead-letter records, so it cannot store a
  * reference as a queue does.
  *
  * The frame names the order key of its dead letter, so each is stored once, however many leaders propose it.
@@ -9,24 +9,24 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { keepInDefaultQueue } from '../delivery/dead-letters.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { storeInStreams } from '../delivery/streams.ts'
-import type { Feed } from '../entry/feed-frame.ts'
+import type { Backfill } from '../entry/backfill-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 
 /**
  * Stores the copy in the stream. If the frame has no copy, or the copy exceeds the stream's limits for keys, the
  * default dead-letter queue gets the message.
  */
-export function applyDeadLetterCopy(context: ApplyContext, feed: Feed, copy: PublishFrame | undefined): void {
+export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, copy: PublishFrame | undefined): void {
   const { state } = context
-  const waiting = state.streamDeadLetters.of(feed.queue)
+  const waiting = state.streamDeadLetters.of(backfill.queue)
   if (waiting === undefined) return
   const { orderIndex, orderNumber } = waiting.messages.first!
-  if (feed.from !== orderIndex || feed.next !== orderNumber) return
-  const run = state.streamDeadLetters.take(feed.queue)
+  if (backfill.from !== orderIndex || backfill.next !== orderNumber) return
+  const range = state.streamDeadLetters.take(backfill.queue)
   const streams = [waiting.stream]
-  context.effects.push({ type: 'feedable', queue: feed.queue })
+  context.effects.push({ type: 'feedable', queue: backfill.queue })
   const isRefused =
-    copy === undefined || new KeyWrites(state).take({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
-  if (isRefused) keepInDefaultQueue(context, run)
+    copy === undefined || new KeyWrites(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
+  if (isRefused) keepInDefaultQueue(context, range)
   else storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
 }

@@ -61,7 +61,7 @@ function run(
     if (published === undefined) return undefined
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
-    if (new KeyWrites(context.state).take(routed, published, 0, undefined, false) !== undefined) return undefined
+    if (new KeyWrites(context.state).reserve(routed, published, 0, undefined, false) !== undefined) return undefined
     context.routing -= store(context, routed, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
   }
   return {

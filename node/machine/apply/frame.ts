@@ -5,8 +5,8 @@ import type { EntryReader } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { rejectFrame } from '../state/outcomes.ts'
 import { currentAttachment } from '../state/state.ts'
+import { applyBackfill } from './backfill.ts'
 import { applyControl } from './control.ts'
-import { applyFeed } from './feed.ts'
 import { applyFire } from './fire.ts'
 import { applyNodeCommand } from './node-commands.ts'
 import { applyPublish, applyRefusedPublish } from './publish.ts'
@@ -26,8 +26,8 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
     if (isOurs) applyNodeCommand(context, data, view, at, length)
     return
   }
-  if (kind === FrameKind.feed && context.state.rules.hasStreams) {
-    if (isOurs) applyFeed(context, data, view, at)
+  if (kind === FrameKind.backfill && context.state.rules.hasStreams) {
+    if (isOurs) applyBackfill(context, data, view, at)
     return
   }
   const epoch = logHeader.epoch(view, at)

@@ -7,7 +7,7 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
-import { isRun } from '../base/ranges.ts'
+import { isRange } from '../base/ranges.ts'
 import { isDelay, isName } from '../commands/result.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
@@ -132,7 +132,7 @@ function heldDeliveries(value: Value): HeldDeliveries[] | undefined {
   const held: HeldDeliveries[] = []
   for (const item of value as readonly Value[]) {
     if (!isFields(item) || !isNumber(item.consumer) || !Array.isArray(item.runs)) return undefined
-    if (!item.runs.every(isRun)) return undefined
+    if (!item.runs.every(isRange)) return undefined
     held.push({ consumer: item.consumer, runs: item.runs })
   }
   return held

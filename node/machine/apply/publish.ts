@@ -1,6 +1,6 @@
 /**
- * Applies publish frames. This is the machine's hot path: its cost grows with the number of frames and of runs of
- * messages with the same topic. Each entry has a routing budget for its runs. When a frame exhausts it, the remaining
+ * Applies publish frames. This is the machine's hot path: its cost grows with the number of frames and of ranges of
+ * messages with the same topic. Each entry has a routing budget for its ranges. When a frame exhausts it, the remaining
  * messages are not applied. Their sender sees a gap, and sends them again.
  */
 
@@ -193,7 +193,7 @@ function publishFrom(
   for (let i = from; i < count; ) {
     if (context.routing <= 0) return i
     const topic = frame.topicNumber(i)
-    const runEnd = frame.runEnd(i)
+    const rangeEnd = frame.rangeEnd(i)
     let routed = routes[topic]
     if (routed === undefined) {
       routed = authorize?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
@@ -205,9 +205,9 @@ function publishFrom(
     }
     i =
       'code' in routed
-        ? reject(context, session, to, i, runEnd, routed)
-        : publishRun(context, session, to, frame, i, runEnd, routed)
-    if (i < runEnd) return i
+        ? reject(context, session, to, i, rangeEnd, routed)
+        : publishRange(context, session, to, frame, i, rangeEnd, routed)
+    if (i < rangeEnd) return i
   }
   return count
 }
@@ -216,20 +216,20 @@ function publishFrom(
  * Applies consecutive messages with the same route. They have all attributes in common, except key, priority and
  * `dedupId`. Returns the number of the first message that was not applied.
  */
-function publishRun(
+function publishRange(
   context: ApplyContext,
   session: Session,
   to: Attachment,
   frame: PublishFrame,
   from: number,
-  runEnd: number,
+  rangeEnd: number,
   topicRoute: Route,
 ): number {
   const { state } = context
   const topic = frame.topic(frame.topicNumber(from))
   const attributes = frame.commonAttributesOf(from)
   const routed = appendRoute(state, session, topicRoute, topic, attributes)
-  if ('code' in routed) return reject(context, session, to, from, runEnd, routed)
+  if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
   const { queues, target } = routed
   const recipients = countOf(routed)
   const invalid = rejectionOf(state, routed, topic, attributes)
@@ -240,39 +240,41 @@ function publishRun(
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
   const isFast = isPlain && !reportsPositions && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
-  for (let i = from; i < runEnd; ) {
-    if (isFast) i = publishFast(context, session, frame, i, runEnd, queues, name, attributes?.dedupMs)
-    if (i === runEnd || (i > from && context.routing <= 0)) return i
+  for (let i = from; i < rangeEnd; ) {
+    if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
+    if (i === rangeEnd || (i > from && context.routing <= 0)) return i
     if ((target !== undefined || reportsPositions) && !canRetainOutcome(state, session)) return i
     const hasId = frame.hasDedupId(i)
     if (hasId) {
       name!.read(frame, i)
-      const former = state.dedup.find(name!, state.timeMs)
-      if (former !== undefined) {
+      const previous = state.dedup.find(name!, state.timeMs)
+      if (previous !== undefined) {
         if (!canRetainOutcome(state, session)) return i
         state.totals.duplicates++
-        const result = reportsPositions ? { ...duplicateOf(former), ...positionOf(context, i) } : duplicateOf(former)
+        const result = reportsPositions
+          ? { ...duplicateOf(previous), ...positionOf(context, i) }
+          : duplicateOf(previous)
         retainOutcome(context, session, to, { sequence: ++session.lastSequence, result })
         i++
         continue
       }
     }
     const end =
-      mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed, attributes))
+      mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, rangeEnd), i + storeMax(context, routed, attributes))
     const dedupRejection = hasId && retainsId(routed) ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =
       invalid ??
       dedupRejection ??
-      (hasKeys ? new KeyWrites(state).take(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
+      (hasKeys ? new KeyWrites(state).reserve(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
-    const runs = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
+    const ranges = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
     if (taken > 0 && hasId && reportsPositions) {
       retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result: positionOf(context, i) })
     }
-    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, recipients) : recipients
+    context.routing -= state.rules.countsSplitRanges ? Math.max(ranges, recipients) : recipients
     session.lastSequence += taken
     i += taken
     if (taken > 0 && hasId && retainsId(routed)) remember(state, session, name!, attributes!.dedupMs)
@@ -284,11 +286,11 @@ function publishRun(
     }
     if (i < end) return i
   }
-  return runEnd
+  return rangeEnd
 }
 
 /**
- * The fast path: stores messages until one needs special handling, which is usually the whole run. Returns the number
+ * The fast path: stores messages until one needs special handling, which is usually the whole range. Returns the number
  * of the first remaining message. A frame has thousands, so work that is the same for all of them is done once.
  */
 function publishFast(
@@ -296,7 +298,7 @@ function publishFast(
   session: Session,
   frame: PublishFrame,
   from: number,
-  runEnd: number,
+  rangeEnd: number,
   queues: readonly Queue[],
   name: DedupKey | undefined,
   dedupMs: number | undefined,
@@ -304,14 +306,14 @@ function publishFast(
   const { state } = context
   const capacity = capacityIn(state, queues)
   let i = from
-  while (i < runEnd && context.routing > 0) {
+  while (i < rangeEnd && context.routing > 0) {
     const hasId = name !== undefined && frame.hasDedupId(i)
     if (hasId) {
       name.read(frame, i)
       if (state.dedup.find(name, state.timeMs) !== undefined) break
       if (queues.length > 0 && dedupProblem(state, session, 1, name.characters) !== undefined) break
     }
-    const end = frame.orderedEnd(i, runEnd)
+    const end = frame.orderedEnd(i, rangeEnd)
     if (end - from > capacity) break
     if (frame.isOrdered) append(context, queues, frame, i, end - i)
     context.routing -= queues.length

@@ -3,7 +3,7 @@
  * item finds nothing open, and a late one can never settle a redelivery (trap 40). Deliveries that are not open are
  * reported to the client as stale.
  *
- * The work depends on the number of unacked deliveries, and not on the length of the runs in the frame.
+ * The work depends on the number of unacked deliveries, and not on the length of the ranges in the frame.
  */
 
 import { logHeader } from '../../../wire/frame.ts'
@@ -18,7 +18,7 @@ import { SETTLE_ROWS_EXTRA_MAX } from '../base/constants.ts'
 import { noteReport } from '../delivery/results.ts'
 import { unsuspend } from '../delivery/suspension.ts'
 import { REPORTS_AT } from '../entry/entry.ts'
-import { isHeld, type StaleRange, settleRun } from '../lifecycle/settle-run.ts'
+import { isHeld, type StaleRange, settleRange } from '../lifecycle/settle-range.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { forgetSeen, isSequence, rejectFrame } from '../state/outcomes.ts'
@@ -58,7 +58,7 @@ export function applySettle(
       if (report !== undefined && item.count > 0 && isHeld(consumer, item.firstDelivery)) {
         noteReport(context, consumer, item.firstDelivery, report, i)
       }
-      rowsLeft -= settleRun(context, consumer, item, stale)
+      rowsLeft -= settleRange(context, consumer, item, stale)
     }
   }
   const heldMs = heldSinceMs === 0 ? undefined : context.state.timeMs - heldSinceMs
@@ -71,7 +71,8 @@ export function applySettle(
 }
 
 /**
- * Returns the machine time at which the consumer got the first delivery of the run, or 0 if that delivery is not open.
+ * Returns the machine time at which the consumer got the first delivery of the range, or 0 if that delivery is not
+ * open.
  */
 function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)

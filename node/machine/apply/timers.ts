@@ -1,13 +1,14 @@
 /**
  * The rule for each kind of timer. An entry runs the timers that are due by its timestamp, up to its work budget.
  *
- * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows. It
- * is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else in a
- * later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own queue.
+ * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one range allows.
+ * It is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else
+ * in a later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own
+ * queue.
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
-import { FEED_STALL_MS, FEED_WAIT_MS, TIMER_RUN_MAX } from '../base/constants.ts'
+import { BACKFILL_STALL_MS, BACKFILL_WAIT_MS, TIMER_RUN_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
 import { expireCompacted } from '../delivery/compaction.ts'
 import { expire, routeDeferred } from '../delivery/dead-letters.ts'
@@ -82,7 +83,7 @@ const rules: TimerRules = {
   popTimeout: ({ state }, { session }) => unblockPop(state, session),
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
   streamAge: (context, { stream }, most) =>
-    stream.latest === undefined ? applyRetention(context.state, stream) : expireCompacted(context, stream, most),
+    stream.compacted === undefined ? applyRetention(context.state, stream) : expireCompacted(context, stream, most),
   ...protocolTimers,
 }
 
@@ -137,11 +138,11 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
   while (released < most) {
     // This entry has used up its budget for routing dead letters, so end the timer's run.
     if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) released = most
-    const run = released < most ? backlog.takePending(timeMs, most - released) : undefined
-    if (run === undefined) break
-    if (run.metadata?.isDead) routeDeferred(context, queue, run)
-    else enqueueDelayed(context, queue, run)
-    released += run.count
+    const range = released < most ? backlog.takePending(timeMs, most - released) : undefined
+    if (range === undefined) break
+    if (range.metadata?.isDead) routeDeferred(context, queue, range)
+    else enqueueDelayed(context, queue, range)
+    released += range.count
   }
   if (backlog.delayed === 0) state.timers.stop(queue.release)
   else state.timers.set(queue.release, backlog.dueMs)
@@ -166,7 +167,7 @@ function expireMessages(context: ApplyContext, queue: Queue, most: number): numb
   while (expired < most && backlog.expiresMs <= state.timeMs) {
     expired += expire(context, queue, backlog.takeExpiring(most - expired))
   }
-  if (backlog.suspects === 0) endReservation(state, queue)
+  if (backlog.possiblePoison === 0) endReservation(state, queue)
   if (backlog.expiresMs === Number.POSITIVE_INFINITY) state.timers.stop(queue.expiry)
   else state.timers.set(queue.expiry, backlog.expiresMs)
   markDirty(state, queue)
@@ -192,9 +193,9 @@ export function endWaits(context: ApplyContext, postponedGroups: number): void {
       continue
     }
     if (queue.group !== undefined) left -= scanWorkOf(queue.group)
-    if (awaitsFeed(state, wait.due, wait.atMs)) {
+    if (awaitsBackfill(state, wait.due, wait.atMs)) {
       wait.due.timedOutMs = Math.min(wait.due.timedOutMs, wait.atMs)
-      waits.set(wait, timeMs + FEED_WAIT_MS)
+      waits.set(wait, timeMs + BACKFILL_WAIT_MS)
       continue
     }
     if (queue.backlog.dueMs <= timeMs || queue.backlog.scheduledMs <= clockMs || hasExpired(state, queue)) {
@@ -212,11 +213,11 @@ export function endWaits(context: ApplyContext, postponedGroups: number): void {
  * Whether a receive that has timed out should wait longer, because a backfill of its stream group is under way and has
  * not stalled.
  */
-function awaitsFeed(state: State, { queue, timedOutMs }: Consumer, dueMs: number): boolean {
+function awaitsBackfill(state: State, { queue, timedOutMs }: Consumer, dueMs: number): boolean {
   const { group, backlog, active } = queue
   // Do not wait while a single active consumer has deliveries. Backfills may be waiting for it, and it would get their
   // messages anyway.
   if (group === undefined || backlog.hasNext || (active?.open.size ?? 0) > 0) return false
-  const sinceMs = Math.max(Math.min(timedOutMs, dueMs), group.cursor.fedMs)
-  return state.timeMs < sinceMs + FEED_STALL_MS && isBehind(state, group)
+  const sinceMs = Math.max(Math.min(timedOutMs, dueMs), group.cursor.backfilledMs)
+  return state.timeMs < sinceMs + BACKFILL_STALL_MS && isBehind(state, group)
 }

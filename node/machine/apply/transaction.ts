@@ -15,7 +15,7 @@ import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
-import { isHeld, settleRun } from '../lifecycle/settle-run.ts'
+import { isHeld, settleRange } from '../lifecycle/settle-range.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
@@ -60,7 +60,7 @@ export function applyTransaction(
   const isReported = session.reportsPositions && messages[0]?.attributes?.dedupId !== undefined
   const outcomes = messages.filter((message, i) => message?.original !== undefined || (isReported && i === 0)).length
   if (!canRetainOutcome(state, session, outcomes)) return from
-  const settle = (ack: ReadDeliveryAck) => settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
+  const settle = (ack: ReadDeliveryAck) => settleRange(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
   for (const ack of acks) if (ack.rejected === undefined) settle(ack)
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
@@ -159,8 +159,8 @@ function validate(
     }
     const problem =
       rejectionOf(state, routed, destination, attributes) ??
-      keys.take(routed, frame, i, attributes, isLater(state, attributes)) ??
-      capacity.take(routed, frame.countedSize(i), isLater(state, attributes))
+      keys.reserve(routed, frame, i, attributes, isLater(state, attributes)) ??
+      capacity.reserve(routed, frame.countedSize(i), isLater(state, attributes))
     rejection = problem && inTransaction(problem, i)
   }
   context.routing -= cost

@@ -6,9 +6,9 @@
  * Messages with a higher priority come first. Within one priority, keys are served round robin, and the messages
  * without a key share one turn. Most queues have neither keys nor priorities, and just one list.
  *
- * All methods work on runs of consecutive messages, so a frame costs about as much as a single message.
+ * All methods work on ranges of consecutive messages, so a frame costs about as much as a single message.
  *
- * A *suspect* is a possible poison message: consumers have crashed while they held it. A message that was *moved back*
+ * A *possible poison message* is one that consumers held when they crashed. A message that was *moved back*
  * has failed repeatedly in SQS receives, which now get other messages first (delivery/detached.ts).
  *
  * delivery/dispatch.ts chooses the consumer for a message, and delivery/end-delivery.ts handles settlements.
@@ -24,8 +24,8 @@ import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyQueue } from './key-queue.ts'
 import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
-import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
-import { byArrival, byOrder, enqueuedAt, isAtFront, type MessageRun, partOf } from './order-key.ts'
+import { expiresMs, isPossiblePoison, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
+import { byArrival, byOrder, enqueuedAt, isAtFront, type MessageRange, partOf } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
@@ -42,8 +42,8 @@ export interface CapturedBacklog extends CapturedUnkeyed {
 export interface CapturedUnkeyed extends CapturedDelayed {
   /** The ready messages without a key. The list of ordinary messages with the default priority comes first. */
   readonly lists: readonly CapturedList[]
-  /** Possible poison messages (`isSuspect`), which are delivered in isolation. */
-  readonly suspects: readonly SortedMessages[]
+  /** Possible poison messages (`isPossiblePoison`), which are delivered in isolation. */
+  readonly possiblePoison: readonly SortedMessages[]
 }
 
 /** A copy of the delayed messages of a backlog. */
@@ -87,7 +87,7 @@ export class Backlog {
    */
   #turns = 0
   /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
-  readonly #suspects = new PriorityLevel(defaults.priority)
+  readonly #possiblePoison = new PriorityLevel(defaults.priority)
   /**
    * Messages that were requeued with a delay. The delay is not over, or the timer has not yet processed the message.
    */
@@ -99,7 +99,7 @@ export class Backlog {
   #scheduled: SortedMessages | undefined
 
   get length(): number {
-    return this.ready + this.#suspects.length + this.delayed
+    return this.ready + this.#possiblePoison.length + this.delayed
   }
 
   /** Number of messages that wait for a consumer, or for earlier messages with their key. */
@@ -108,7 +108,7 @@ export class Backlog {
     return this.#defaultLevel.length + this.#inOtherLevels + (this.#keyed?.length ?? 0)
   }
 
-  /** Whether a message other than a suspect can be delivered now. */
+  /** Whether a message other than a possible poison message can be delivered now. */
   get hasNext(): boolean {
     if (this.#defaultLevel.length > 0) return true
     return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
@@ -154,8 +154,8 @@ export class Backlog {
   }
 
   /** Number of ready messages that must be delivered in isolation. */
-  get suspects(): number {
-    return this.#suspects.length
+  get possiblePoison(): number {
+    return this.#possiblePoison.length
   }
 
   get delayed(): number {
@@ -186,7 +186,7 @@ export class Backlog {
 
   /** Machine time of the next expiry if only the messages' own TTLs count. */
   get #ownExpiresMs(): number {
-    return this.#turns === 0 && this.#suspects.length === 0
+    return this.#turns === 0 && this.#possiblePoison.length === 0
       ? this.#defaultLevel.expiresMs
       : this.#expiresFirst().expiresMs
   }
@@ -196,31 +196,31 @@ export class Backlog {
    * one expires first.
    */
   get #oldestExpiresMs(): number {
-    const first = this.#isSuspectOldest ? this.firstSuspect : this.#longestWaiting
+    const first = this.#isPossiblePoisonOldest ? this.firstPossiblePoison : this.#longestWaiting
     return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.metadata)
   }
 
-  get #isSuspectOldest(): boolean {
-    const { firstSuspect } = this
-    if (firstSuspect === undefined) return false
+  get #isPossiblePoisonOldest(): boolean {
+    const { firstPossiblePoison } = this
+    if (firstPossiblePoison === undefined) return false
     const oldest = this.#longestWaiting
-    return oldest === undefined || this.#hasWaitedLonger(firstSuspect, oldest)
+    return oldest === undefined || this.#hasWaitedLonger(firstPossiblePoison, oldest)
   }
 
   /**
    * The ready message that arrived first. It differs from `oldest` only if that message was pushed to the front of the
    * queue, ahead of earlier ones.
    */
-  get #longestWaiting(): MessageRun | undefined {
+  get #longestWaiting(): MessageRange | undefined {
     let longest = this.oldest
     if (longest === undefined || !isAtFront(longest)) return longest
-    for (const run of [this.#keyed?.oldest?.head, ...this.#levels.flatMap((level) => level.earliest)]) {
-      if (run !== undefined && this.#hasWaitedLonger(run, longest)) longest = run
+    for (const range of [this.#keyed?.oldest?.head, ...this.#levels.flatMap((level) => level.earliest)]) {
+      if (range !== undefined && this.#hasWaitedLonger(range, longest)) longest = range
     }
     return longest
   }
 
-  #hasWaitedLonger(a: MessageRun, b: MessageRun): boolean {
+  #hasWaitedLonger(a: MessageRange, b: MessageRange): boolean {
     if (!isAtFront(a) && !isAtFront(b)) return byOrder(a, b) < 0
     const [aMs, bMs] = [this.#queueExpiresMs(a.metadata), this.#queueExpiresMs(b.metadata)]
     return aMs === bMs ? byArrival(a, b) < 0 : aMs < bMs
@@ -246,17 +246,17 @@ export class Backlog {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** The run with the oldest ready message, whatever its priority or key. Undefined if no message is ready. */
-  get oldest(): MessageRun | undefined {
+  /** The range with the oldest ready message, whatever its priority or key. Undefined if no message is ready. */
+  get oldest(): MessageRange | undefined {
     const source = this.#oldestIn(this.#keyed?.oldest)
     return source instanceof PriorityLevel ? source.first : source?.head
   }
 
   /**
-   * The run with the oldest ready message that may be moved to another queue, which excludes keys that have a message
+   * The range with the oldest ready message that may be moved to another queue, which excludes keys that have a message
    * in flight or waiting for a retry. Undefined if there is none.
    */
-  get oldestMovable(): MessageRun | undefined {
+  get oldestMovable(): MessageRange | undefined {
     const source = this.#oldestIn(this.#keyed?.oldestIdle)
     return source instanceof PriorityLevel ? source.first : source?.head
   }
@@ -267,8 +267,8 @@ export class Backlog {
   }
 
   /** The next possible poison message to be delivered in isolation. Undefined if there is none. */
-  get firstSuspect(): MessageRun | undefined {
-    return this.#suspects.first
+  get firstPossiblePoison(): MessageRange | undefined {
+    return this.#possiblePoison.first
   }
 
   /** The dead letters, grouped by source queue. Undefined if there are none. */
@@ -286,56 +286,56 @@ export class Backlog {
    * Appends messages. Unless they are being published into this queue, their order key comes from
    * `ApplyContext.nextOrderKey`.
    */
-  append(run: MessageRun): void {
-    this.#countBytes(run, 1)
-    if (hasKey(run.metadata)) {
-      this.#keys().append(run, ++this.#turns)
+  append(range: MessageRange): void {
+    this.#countBytes(range, 1)
+    if (hasKey(range.metadata)) {
+      this.#keys().append(range, ++this.#turns)
       return
     }
-    const level = this.#levelOf(run)
+    const level = this.#levelOf(range)
     if (this.#turns > 0 && level.length === 0) level.turn = ++this.#turns
-    level.append(run)
-    if (this.#turns > 0) this.#count(level, run, 1)
+    level.append(range)
+    if (this.#turns > 0) this.#count(level, range, 1)
   }
 
   /**
    * Pushes one message to the front, ahead of the others with its priority or key. Its order key must come from
    * `frontKey`.
    */
-  prepend(run: MessageRun): void {
-    if (!hasKey(run.metadata)) return this.requeue(run)
-    this.#countBytes(run, 1)
-    this.#keys().prepend(run, ++this.#turns)
+  prepend(range: MessageRange): void {
+    if (!hasKey(range.metadata)) return this.requeue(range)
+    this.#countBytes(range, 1)
+    this.#keys().prepend(range, ++this.#turns)
   }
 
   /**
    * Whether all ready messages are in one simple list, so that a Redis pop can take the last one. False if any ready
-   * message has a key, a priority or a TTL, was moved back, or is a dead letter or a suspect.
+   * message has a key, a priority or a TTL, was moved back, or is a dead letter or a possible poison message.
    */
   get isPlainList(): boolean {
-    return this.#defaultLevel.plainLength === this.ready + this.suspects
+    return this.#defaultLevel.plainLength === this.ready + this.possiblePoison
   }
 
   /** Takes the last ready message. There must be one, and `isPlainList` must be true. */
-  takeLast(): MessageRun {
+  takeLast(): MessageRange {
     const level = this.#defaultLevel
     return this.#countBytes(this.#count(level, level.takeLast(), -1), -1)
   }
 
   /** Holds messages that were published with a delay until they are due. */
-  postpone(run: MessageRun, dueMs: number): void {
-    this.#pending.push(dueMs, run)
-    if (run.metadata?.isDead) this.#unrouted += run.count
+  postpone(range: MessageRange, dueMs: number): void {
+    this.#pending.push(dueMs, range)
+    if (range.metadata?.isDead) this.#unrouted += range.count
   }
 
   /** Holds messages that were published for a wall-clock time until they are due. */
-  schedule(run: MessageRun, atMs: number): void {
+  schedule(range: MessageRange, atMs: number): void {
     this.#scheduled ??= new SortedMessages()
-    this.#scheduled.push(atMs, run)
+    this.#scheduled.push(atMs, range)
   }
 
   /** Takes the first scheduled messages, at most `most`. There must be one. */
-  takeScheduled(most: number): MessageRun {
+  takeScheduled(most: number): MessageRange {
     return takeForEnqueue(this.#scheduled!, most)
   }
 
@@ -344,19 +344,19 @@ export class Backlog {
    * served round robin. If `isUndone` is true and the messages return now, their key moves to the front of that order,
    * so that the undone delivery does not cost the key its turn.
    */
-  requeue(run: MessageRun, dueMs = 0, isUndone = false): void {
+  requeue(range: MessageRange, dueMs = 0, isUndone = false): void {
     // The key of delayed messages stays busy until the delay is over.
-    if (dueMs !== 0) this.#delayed.push(dueMs, run)
-    else if (isSuspect(run.metadata)) this.#suspects.requeue(run)
+    if (dueMs !== 0) this.#delayed.push(dueMs, range)
+    else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(range)
     else {
-      this.#countBytes(run, 1)
-      if (hasKey(run.metadata)) {
-        this.#keyed!.requeue(run)
-        this.#keyed!.release(run.metadata!, run.count, isUndone)
+      this.#countBytes(range, 1)
+      if (hasKey(range.metadata)) {
+        this.#keyed!.requeue(range)
+        this.#keyed!.release(range.metadata!, range.count, isUndone)
       } else {
-        const level = this.#levelOf(run)
-        level.requeue(run)
-        this.#count(level, run, 1)
+        const level = this.#levelOf(range)
+        level.requeue(range)
+        this.#count(level, range, 1)
       }
     }
   }
@@ -369,17 +369,17 @@ export class Backlog {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
-  /** Whether a ready message with the same key is earlier in the queue than `run`, which must be in flight. */
-  hasReadyBefore(run: MessageRun): boolean {
-    return this.#keyed!.hasReadyBefore(run)
+  /** Whether a ready message with the same key is earlier in the queue than `range`, which must be in flight. */
+  hasReadyBefore(range: MessageRange): boolean {
+    return this.#keyed!.hasReadyBefore(range)
   }
 
   /**
    * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
    * longer does.
    */
-  setBatched(run: MessageRun, isBatched: boolean): void {
-    if (hasKey(run.metadata)) this.#keyed!.setBatched(run, isBatched)
+  setBatched(range: MessageRange, isBatched: boolean): void {
+    if (hasKey(range.metadata)) this.#keyed!.setBatched(range, isBatched)
   }
 
   /** Whether the queue has had messages with keys. If not, callers may skip `release`. */
@@ -388,20 +388,20 @@ export class Backlog {
   }
 
   /** Takes a message whose requeue delay is over. There must be one. */
-  takeReturned(): MessageRun {
+  takeReturned(): MessageRange {
     return this.#delayed.take()
   }
 
   /** Takes messages whose publish delay is over, at most `most`. Undefined if there are none. */
-  takePending(nowMs: number, most: number): MessageRun | undefined {
+  takePending(nowMs: number, most: number): MessageRange | undefined {
     if (this.#pending.length === 0 || this.#pending.dueMs > nowMs) return undefined
-    const run = takeForEnqueue(this.#pending, most)
-    if (run.metadata?.isDead) this.#unrouted -= run.count
-    return run
+    const range = takeForEnqueue(this.#pending, most)
+    if (range.metadata?.isDead) this.#unrouted -= range.count
+    return range
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
-  take(most: number, nowMs: number): MessageRun {
+  take(most: number, nowMs: number): MessageRange {
     return this.#countBytes(this.#takeNext(most, nowMs), -1)
   }
 
@@ -410,7 +410,7 @@ export class Backlog {
    * `ignoresKeyOrder` it also gets the messages of busy keys, and then `hasUnordered` may be true in place of
    * `hasNext`.
    */
-  takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+  takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRange {
     return this.#countBytes(this.#takeForSqsReceive(most, nowMs, ignoresKeyOrder), -1)
   }
 
@@ -418,7 +418,7 @@ export class Backlog {
    * Takes a requeued message for redelivery to an SQS receive, although later messages with its key are in flight.
    * `hasRetry` must be true.
    */
-  takeRetry(nowMs: number): MessageRun {
+  takeRetry(nowMs: number): MessageRange {
     return this.#countBytes(this.#keyed!.take(this.#keyed!.nextRetry!, ++this.#turns, nowMs), -1)
   }
 
@@ -426,7 +426,7 @@ export class Backlog {
    * Takes the next ready message with the same key as `first`, which was just taken. Returns undefined if there is
    * none, if the key's rate limit is reached, or if `isRetry` is set and the message would overtake one in flight.
    */
-  takeFollowing(first: MessageRun, nowMs: number, isRetry: boolean): MessageRun | undefined {
+  takeFollowing(first: MessageRange, nowMs: number, isRetry: boolean): MessageRange | undefined {
     const keyQueue = hasKey(first.metadata) ? this.#keyed!.readyKeyQueue(first.metadata!.key!) : undefined
     if (keyQueue === undefined || (isRetry && this.#keyed!.hasBatchedAfter(keyQueue, first))) return undefined
     return this.#countBytes(this.#keyed!.take(keyQueue, ++this.#turns, nowMs), -1)
@@ -436,7 +436,7 @@ export class Backlog {
    * Takes the oldest ready message, whatever its priority or key, and the messages that follow it directly, at most
    * `most` in all. There must be a ready message.
    */
-  takeOldest(most: number): MessageRun {
+  takeOldest(most: number): MessageRange {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
@@ -444,7 +444,7 @@ export class Backlog {
    * Takes up to `most` consecutive ready messages, beginning with the one that arrived first. Unlike in `takeOldest`, a
    * message that was pushed to the front of the queue does not count as older for that reason.
    */
-  takeLongestWaiting(most: number): MessageRun {
+  takeLongestWaiting(most: number): MessageRange {
     if (!isAtFront(this.oldest!)) return this.takeOldest(most)
     const message = partOf(this.#longestWaiting!, 0, 1)
     this.#findReady(message, handleOf(message))!.remove()
@@ -455,21 +455,21 @@ export class Backlog {
    * Takes up to `most` of the oldest ready messages for a move to another queue. Skips keys that have a message in
    * flight or waiting for a retry, since the moved messages would overtake that one.
    */
-  takeMovable(most: number): MessageRun {
+  takeMovable(most: number): MessageRange {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
   }
 
-  #takeFrom(source: PriorityLevel | KeyQueue, most: number): MessageRun {
-    const run =
+  #takeFrom(source: PriorityLevel | KeyQueue, most: number): MessageRange {
+    const range =
       source instanceof PriorityLevel ? this.#count(source, source.take(most), -1) : this.#keyed!.drop(source, most)
-    return this.#countBytes(run, -1)
+    return this.#countBytes(range, -1)
   }
 
   /**
    * Takes the oldest dead letter that came from the queue `origin`, and those that follow it directly, at most `most`
    * in all. There must be one.
    */
-  takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
+  takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRange {
     const first = this.deadLetters!.firstOf(origin, reason)!
     if (hasKey(first.metadata)) {
       this.#keyed!.find(first.metadata!.key!, first)!.remove()
@@ -490,7 +490,7 @@ export class Backlog {
       : level
   }
 
-  #takeNext(most: number, nowMs: number): MessageRun {
+  #takeNext(most: number, nowMs: number): MessageRange {
     if (this.#turns === 0) return this.#defaultLevel.take(most)
     const keyQueue = this.#keyed?.next
     const level = this.#firstLevel
@@ -500,7 +500,7 @@ export class Backlog {
     return this.#count(level!, level!.take(keyQueue?.priority === level!.priority ? 1 : most), -1)
   }
 
-  #takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+  #takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRange {
     const [keyed, level] = [this.#keyed, this.#firstLevel]
     const keyQueue = ignoresKeyOrder ? keyed?.nextUnordered : keyed?.next
     const unmoved = level?.firstUnmoved
@@ -516,24 +516,24 @@ export class Backlog {
   }
 
   /** Takes messages that expire next. There must be some. */
-  takeExpiring(most: number): MessageRun {
+  takeExpiring(most: number): MessageRange {
     if (this.#ttl !== undefined && this.#oldestExpiresMs <= this.#ownExpiresMs) {
-      return this.#isSuspectOldest ? this.#released(this.takeSuspect()) : this.takeLongestWaiting(most)
+      return this.#isPossiblePoisonOldest ? this.#released(this.takePossiblePoison()) : this.takeLongestWaiting(most)
     }
     const source = this.#expiresFirst()
-    const run = source.takeExpiring(most)
-    if (source === this.#suspects) return this.#released(run)
-    return this.#countBytes(source instanceof PriorityLevel ? this.#count(source, run, -1) : run, -1)
+    const range = source.takeExpiring(most)
+    if (source === this.#possiblePoison) return this.#released(range)
+    return this.#countBytes(source instanceof PriorityLevel ? this.#count(source, range, -1) : range, -1)
   }
 
-  #released(run: MessageRun): MessageRun {
-    this.release(run.metadata, run.count)
-    return run
+  #released(range: MessageRange): MessageRange {
+    this.release(range.metadata, range.count)
+    return range
   }
 
-  /** Takes one suspect. There must be one. */
-  takeSuspect(): MessageRun {
-    return this.#suspects.take(1)
+  /** Takes one possible poison message. There must be one. */
+  takePossiblePoison(): MessageRange {
+    return this.#possiblePoison.take(1)
   }
 
   /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
@@ -541,7 +541,9 @@ export class Backlog {
     return this.#keyed?.check(nowMs, most) ?? 0
   }
 
-  /** Sets the `perKey` limits (concurrency and rate). Without `nowMs`, the rate limiters of the keys are not updated. */
+  /**
+   * Sets the `perKey` limits (concurrency and rate). Without `nowMs`, the rate limiters of the keys are not updated.
+   */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     this.#keyed?.setRule(rule, nowMs)
@@ -550,19 +552,19 @@ export class Backlog {
   /** The cost of `clear` and `setRule`: the number of keys, plus the number of messages that may keep a key busy. */
   get keyRows(): number {
     const keys = this.#keyed?.size ?? 0
-    return keys === 0 ? 0 : keys + this.#suspects.length + this.#delayed.length
+    return keys === 0 ? 0 : keys + this.#possiblePoison.length + this.#delayed.length
   }
 
   /** Removes all messages, except dead letters that wait to be routed to other queues. */
   clear(): void {
     if (this.keyRows > 0) {
-      while (this.#suspects.length > 0) this.release(this.#suspects.take(1).metadata, 1)
-      for (const { run } of this.#delayed.rows()) this.release(run.metadata, run.count)
+      while (this.#possiblePoison.length > 0) this.release(this.#possiblePoison.take(1).metadata, 1)
+      for (const { range } of this.#delayed.rows()) this.release(range.metadata, range.count)
     }
     this.#delayed.clear()
-    const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ run }) => run.metadata?.isDead)
+    const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ range }) => range.metadata?.isDead)
     this.#pending.clear()
-    for (const { dueMs, run } of unrouted) this.#pending.push(dueMs, run)
+    for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, range)
     this.#scheduled = undefined
     this.clearReady()
   }
@@ -573,9 +575,9 @@ export class Backlog {
     this.#inOtherLevels = 0
     this.#levelOrder = undefined
     if (this.keyRows > 0) {
-      while (this.#suspects.length > 0) this.release(this.#suspects.take(1).metadata, 1)
+      while (this.#possiblePoison.length > 0) this.release(this.#possiblePoison.take(1).metadata, 1)
     }
-    this.#suspects.clear()
+    this.#possiblePoison.clear()
     this.#keyed = this.#keyed?.cleared()
     this.#sqsDeadLetters = undefined
     this.#waitingBytes = 0
@@ -599,8 +601,8 @@ export class Backlog {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
         level.capture(),
       ),
-      // Suspects were all delivered before, so they are all in the `returned` part of their lists.
-      suspects: this.#suspects.capture().flatMap(({ returned }) => returned ?? []),
+      // Possible poison messages were all delivered before, so they are all in the `returned` part of their lists.
+      possiblePoison: this.#possiblePoison.capture().flatMap(({ returned }) => returned ?? []),
       ...this.captureDelayed(),
     }
   }
@@ -610,36 +612,39 @@ export class Backlog {
   }
 
   /**
-   * Finds a message in the lists that its handle names. If the caller removes a suspect or a message that waits for a
-   * retry, the message keeps its key busy until the caller calls `release` or `requeue`.
+   * Finds a message in the lists that its handle names. If the caller removes a possible poison message or a message
+   * that waits for a retry, the message keeps its key busy until the caller calls `release` or `requeue`.
    */
   find(
-    wanted: MessageRun,
+    wanted: MessageRange,
     handle: MessageHandle,
-  ): ({ readonly is: 'ready' | 'suspect' | 'retrying' | 'pending' } & Found) | undefined {
-    const ready = afterRemoval(this.#findReady(wanted, handle), (run) => this.#countBytes(run, -1))
+  ): ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' } & Found) | undefined {
+    const ready = afterRemoval(this.#findReady(wanted, handle), (range) => this.#countBytes(range, -1))
     if (ready !== undefined) return { is: 'ready', ...ready }
-    const suspect = this.#suspects.find(handle.list, wanted)
-    if (suspect !== undefined) return { is: 'suspect', ...suspect }
+    const possiblePoison = this.#possiblePoison.find(handle.list, wanted)
+    if (possiblePoison !== undefined) return { is: 'possiblePoison', ...possiblePoison }
     const { dueMs = 0 } = handle
     const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
     if (retrying !== undefined) return { is: 'retrying', ...retrying }
     const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
     // A pending dead letter only waits here to be routed to other queues, so it does not count as found.
-    return pending === undefined || pending.run.metadata?.isDead ? undefined : { is: 'pending', ...pending }
+    return pending === undefined || pending.range.metadata?.isDead ? undefined : { is: 'pending', ...pending }
   }
 
-  #findReady(wanted: MessageRun, { key, level: priority = defaults.priority, list }: MessageHandle): Found | undefined {
+  #findReady(
+    wanted: MessageRange,
+    { key, level: priority = defaults.priority, list }: MessageHandle,
+  ): Found | undefined {
     if (key !== undefined) return this.#keyed?.find(key, wanted)
     const level = priority === defaults.priority ? this.#defaultLevel : this.#byPriority[priority]
-    return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
+    return afterRemoval(level?.find(list, wanted), (range) => this.#count(level!, range, -1))
   }
 
   /**
    * Returns the `most` oldest ready messages that have a key, possibly with further ones. The messages stay in the
    * backlog.
    */
-  longestKeyed(most: number): readonly MessageRun[] {
+  longestKeyed(most: number): readonly MessageRange[] {
     return this.#keyed?.longestWaiting(most) ?? []
   }
 
@@ -662,9 +667,9 @@ export class Backlog {
   }
 
   /** Restores messages with keys from a checkpoint, in their order. */
-  restoreKeyed(run: MessageRun): void {
-    this.#countBytes(run, 1)
-    this.#keys().restore(run)
+  restoreKeyed(range: MessageRange): void {
+    this.#countBytes(range, 1)
+    this.#keys().restore(range)
   }
 
   /**
@@ -677,33 +682,34 @@ export class Backlog {
 
   /**
    * Marks the key of these messages as busy, so that its later messages wait. Delivery does that by itself; this method
-   * is for messages that became in flight, delayed or suspects in another way, such as by the restore of a checkpoint.
+   * is for messages that became in flight, delayed, or possible poison messages in another way, such as by the restore
+   * of a checkpoint.
    */
-  hold(run: MessageRun): void {
-    if (hasKey(run.metadata)) this.#keys().hold(run)
+  hold(range: MessageRange): void {
+    if (hasKey(range.metadata)) this.#keys().hold(range)
   }
 
   /**
    * Updates `waitingBytes` and the indexes after messages have become ready (1) or stopped being ready (-1). Returns
-   * `run`.
+   * `range`.
    */
-  #countBytes(run: MessageRun, change: 1 | -1): MessageRun {
-    const { metadata } = run
-    if (metadata === undefined) return run
-    this.#waitingBytes += change * run.count * metadata.bytes
-    if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(run)).indexMovedBack(run, change)
+  #countBytes(range: MessageRange, change: 1 | -1): MessageRange {
+    const { metadata } = range
+    if (metadata === undefined) return range
+    this.#waitingBytes += change * range.count * metadata.bytes
+    if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(range)).indexMovedBack(range, change)
     if (metadata.source !== undefined) {
       this.#sqsDeadLetters ??= new SqsDeadLetters()
-      this.#sqsDeadLetters.update(run, change)
+      this.#sqsDeadLetters.update(range, change)
     }
-    return run
+    return range
   }
 
   /** Updates the counts after messages were added to or removed from the level. */
-  #count(level: PriorityLevel, run: MessageRun, change: 1 | -1): MessageRun {
-    if (level !== this.#defaultLevel) this.#inOtherLevels += change * run.count
+  #count(level: PriorityLevel, range: MessageRange, change: 1 | -1): MessageRange {
+    if (level !== this.#defaultLevel) this.#inOtherLevels += change * range.count
     this.#levelOrder?.changed(level)
-    return run
+    return range
   }
 
   get #sortedLevels(): PriorityLevelOrder {
@@ -719,7 +725,7 @@ export class Backlog {
     return this.#keyed
   }
 
-  #levelOf({ metadata }: MessageRun): PriorityLevel {
+  #levelOf({ metadata }: MessageRange): PriorityLevel {
     // Dead letters are delivered by age alone, whatever their priority.
     if (metadata === undefined || metadata.isDead || metadata.priority === defaults.priority) return this.#defaultLevel
     return this.#levelOfPriority(metadata.priority)
@@ -739,12 +745,12 @@ export class Backlog {
   #expiresFirst(): PriorityLevel | KeyedMessages {
     const level = (this.#levels.length === 1 ? undefined : this.#sortedLevels.expiresFirst) ?? this.#defaultLevel
     const first = this.#keyed !== undefined && this.#keyed.expiresMs < level.expiresMs ? this.#keyed : level
-    return this.#suspects.expiresMs < first.expiresMs ? this.#suspects : first
+    return this.#possiblePoison.expiresMs < first.expiresMs ? this.#possiblePoison : first
   }
 }
 
 /** Returns the one of two moved-back messages that an SQS receive gets first. */
-function earlierMovedBack(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
+function earlierMovedBack(a: MessageRange | undefined, b: MessageRange | undefined): MessageRange | undefined {
   if (a === undefined || b === undefined) return a ?? b
   const lead = levelOf(a.metadata) - levelOf(b.metadata)
   return (-lead || a.metadata!.movedBackAt - b.metadata!.movedBackAt || byOrder(a, b)) < 0 ? a : b
@@ -754,7 +760,7 @@ function earlierMovedBack(a: MessageRun | undefined, b: MessageRun | undefined):
  * Whether an SQS receive gets the moved-back message before `next`. It does if it has a higher priority, or has the
  * same priority and `next` was enqueued after the move.
  */
-function goesBefore(moved: MessageRun, next: MessageRun | undefined): boolean {
+function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolean {
   if (next === undefined) return true
   const lead = levelOf(moved.metadata) - levelOf(next.metadata)
   return lead === 0 ? enqueuedAt(next) > moved.metadata!.movedBackAt : lead > 0
@@ -764,7 +770,7 @@ function goesBefore(moved: MessageRun, next: MessageRun | undefined): boolean {
  * Whether the key queue is served before the level, which has the messages without a key. If `first` is given, it
  * counts as the first message of the level.
  */
-function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRun): boolean {
+function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
   if (level === undefined) return true
   if (keyQueue.priority !== level.priority) return keyQueue.priority > level.priority
   // The level may have dead letters that had this key but do not keep it. So among dead letters, age decides.
@@ -777,10 +783,10 @@ export function levelOf(metadata: MessageMetadata | undefined): number {
   return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
-/** Returns the handle with which `Backlog.find` finds the first message of the run while that message is ready. */
-export function handleOf(run: MessageRun): MessageHandle {
-  const { index, position, orderIndex, orderNumber, metadata } = run
-  const [level, list] = [levelOf(metadata), listKey(run)]
+/** Returns the handle with which `Backlog.find` finds the first message of the range while that message is ready. */
+export function handleOf(range: MessageRange): MessageHandle {
+  const { index, position, orderIndex, orderNumber, metadata } = range
+  const [level, list] = [levelOf(metadata), listKey(range)]
   return {
     index,
     position,
@@ -792,10 +798,10 @@ export function handleOf(run: MessageRun): MessageHandle {
 
 /**
  * Takes delayed messages that are to be enqueued now. Messages with a key and dead letters are taken one at a time,
- * because each run with a key uses a turn when it is enqueued, each run of dead letters is routed once, and a
- * checkpoint splits runs. With single messages, all replicas count the same turns and the same work.
+ * because each range with a key uses a turn when it is enqueued, each range of dead letters is routed once, and a
+ * checkpoint splits ranges. With single messages, all replicas count the same turns and the same work.
  */
-function takeForEnqueue(messages: SortedMessages, most: number): MessageRun {
+function takeForEnqueue(messages: SortedMessages, most: number): MessageRange {
   const { metadata } = messages.first!
   return messages.take(hasKey(metadata) || metadata?.isDead ? 1 : most)
 }

@@ -5,7 +5,7 @@
  */
 import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
 import type { MessageMetadata } from './message-metadata.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, type MessageRange } from './order-key.ts'
 import type { ReadyLists } from './ready-lists.ts'
 
 export interface DeadLetterCount {
@@ -33,8 +33,8 @@ export class DeadLetterLists {
    * Returns the oldest dead letter that came from the queue `origin`. If `reason` is given, only dead letters with that
    * reason count.
    */
-  firstOf(origin: string, reason: DeathReason | undefined): MessageRun | undefined {
-    let oldest: MessageRun | undefined
+  firstOf(origin: string, reason: DeathReason | undefined): MessageRange | undefined {
+    let oldest: MessageRange | undefined
     for (const each of reason === undefined ? deathReasons : [reason]) {
       for (const [lists, key] of this.#listsOf(origin, each)) {
         const first = lists.firstOf(key)!

@@ -4,7 +4,7 @@
  */
 
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, type MessageRange } from './order-key.ts'
 
 /**
  * The ready messages with one key. A key queue exists while it has messages, is busy, or has a rate limiter.
@@ -23,22 +23,25 @@ export class KeyQueue {
    * key is served first.
    */
   turn: number
-  /** Number of the key's messages that are in flight, wait for a retry, or are suspects. They keep the key *busy*. */
+  /**
+   * Number of the key's messages that are in flight, wait for a retry, or are possible poison messages. They keep the
+   * key *busy*.
+   */
   busy = 0
   /**
    * The in-flight messages of this key that SQS receives with `batchesKeys` (as from a FIFO queue) hold, in queue
    * order. Undefined for most keys.
    */
-  batched: MessageRun[] | undefined
+  batched: MessageRange[] | undefined
   /** Undefined if no rate limit applies, or if the key has had no delivery within the window of the limit. */
   limiter: RateLimiter | undefined
   /** Number of ready messages in this list. */
   length = 0
-  /** The first run of messages. Valid while `length` is above 0. */
-  head!: MessageRun
+  /** The first range of messages. Valid while `length` is above 0. */
+  head!: MessageRange
   /** The priority of `head`, cached because it is read often. */
   priority = 0
-  /** The first and the last row in the `MessagePool` of the runs after `head`. 0 if there are no such runs. */
+  /** The first and the last row in the `MessagePool` of the ranges after `head`. 0 if there are no such ranges. */
   firstRow = 0
   lastRow = 0
   /** Whether the key is in the linked list of the round robin (key-round-robin.ts), and its neighbours there. */

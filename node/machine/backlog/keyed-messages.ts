@@ -2,8 +2,8 @@
  * The messages of a queue that have a key. Each key has its own list, a key queue. A busy key delivers nothing, so its
  * messages stay in order, and dispatch never has to scan past them.
  *
- * Most keys have one run of messages at a time, so the first run is stored in the `KeyQueue`. The other runs share a
- * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
+ * Most keys have one range of messages at a time, so the first range is stored in the `KeyQueue`. The other ranges
+ * share a pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  *
  * The round robin and the heaps by age hold the `front` list of each key. SQS receives that ignore the order of keys
  * have their own round robin, and an index of the messages that were moved back.
@@ -20,8 +20,8 @@ import { KeyQueue } from './key-queue.ts'
 import { isBefore, KeyRoundRobin } from './key-round-robin.ts'
 import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
-import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
-import { type Found, messageIn, runsAround } from './single-message.ts'
+import { afterFirst, byOrder, isBehind, type MessageRange, partOf, withMetadata } from './order-key.ts'
+import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /**
@@ -33,33 +33,33 @@ const SAMPLED_ROWS = 1024
 /** A copy of the messages with keys, key by key. It can be read once. */
 export class CapturedKeyed {
   readonly #pool: PoolView
-  /** The first run of each key. `#firstRows` has the pool row of each key's second run, or 0. */
-  readonly #heads: readonly MessageRun[]
+  /** The first range of each key. `#firstRows` has the pool row of each key's second range, or 0. */
+  readonly #heads: readonly MessageRange[]
   readonly #firstRows: readonly number[]
   #key = 0
-  /** The pool row of the next run. 0: the next run is the first one of a key. */
+  /** The pool row of the next range. 0: the next range is the first one of a key. */
   #row = 0
   left: number
 
-  constructor(pool: PoolView, heads: readonly MessageRun[], firstRows: readonly number[], messages: number) {
+  constructor(pool: PoolView, heads: readonly MessageRange[], firstRows: readonly number[], messages: number) {
     this.#pool = pool
     this.#heads = heads
     this.#firstRows = firstRows
     this.left = messages
   }
 
-  /** Returns the next run. There must be one. */
-  next(): MessageRun {
+  /** Returns the next range. There must be one. */
+  next(): MessageRange {
     const row = this.#row
-    const run = row === 0 ? this.#heads[this.#key]! : this.#pool.runAt(row)
+    const range = row === 0 ? this.#heads[this.#key]! : this.#pool.rangeAt(row)
     this.#row = row === 0 ? this.#firstRows[this.#key]! : this.#pool.next(row)
     if (this.#row === 0) this.#key++
-    this.left -= run.count
-    return run
+    this.left -= range.count
+    return range
   }
 
-  /** Visits the runs that pass the test, in the order of their storage. Yields after each `slice` rows. */
-  *visitAll(test: RowTest, visit: (run: MessageRun) => void, slice: number): Generator<undefined> {
+  /** Visits the ranges that pass the test, in the order of their storage. Yields after each `slice` rows. */
+  *visitAll(test: RowTest, visit: (range: MessageRange) => void, slice: number): Generator<undefined> {
     const [heads, pool] = [this.#heads, this.#pool]
     for (let first = 0; first < Math.max(heads.length, pool.end); first += slice) {
       for (let i = first; i < Math.min(first + slice, heads.length); i++) {
@@ -67,19 +67,22 @@ export class CapturedKeyed {
         if (test(head.index, head.orderIndex, head.metadata!.priority)) visit(head)
       }
       for (let row = Math.max(first, 1); row < Math.min(first + slice, pool.end); row++) {
-        if (pool.passes(row, test)) visit(pool.runAt(row))
+        if (pool.passes(row, test)) visit(pool.rangeAt(row))
       }
       yield
     }
   }
 }
 
-/** Whether the run `a` expires before the run `b`. On a tie, the queue order decides. */
-function expiresBefore(a: MessageRun, b: MessageRun): boolean {
+/** Whether the range `a` expires before the range `b`. On a tie, the queue order decides. */
+function expiresBefore(a: MessageRange, b: MessageRange): boolean {
   return (expiresMs(a.metadata) - expiresMs(b.metadata) || byOrder(a, b)) < 0
 }
 
-/** Whether the key has ready messages in this list, and none in flight, waiting for a retry or held as a suspect. */
+/**
+ * Whether the key has ready messages in this list, and none in flight, waiting for a retry or held as a possible poison
+ * message.
+ */
 function isIdle({ length, owner }: KeyQueue): boolean {
   return length > 0 && owner.busy === 0
 }
@@ -108,9 +111,9 @@ function hasRetry({ owner: { batched, busy }, head }: KeyQueue): boolean {
   return batched?.length === busy && byOrder(head, batched[0]!) < 0
 }
 
-/** Returns how many of the sorted `runs` come before `run`. */
-function countBefore(runs: readonly MessageRun[], run: MessageRun): number {
-  return partitionPoint(runs.length, (i) => byOrder(runs[i]!, run) < 0)
+/** Returns how many of the sorted `ranges` come before `range`. */
+function countBefore(ranges: readonly MessageRange[], range: MessageRange): number {
+  return partitionPoint(ranges.length, (i) => byOrder(ranges[i]!, range) < 0)
 }
 
 export class KeyedMessages {
@@ -153,7 +156,7 @@ export class KeyedMessages {
   #byAge: Heap<KeyQueue> | undefined
   /** The keys that are not busy, by the age of their first messages. Created when a move first needs it. */
   #idleByAge: Heap<KeyQueue> | undefined
-  /** The keys whose first run has a TTL, by its expiry. */
+  /** The keys whose first range has a TTL, by its expiry. */
   readonly #expiringHeads = new Heap<KeyQueue>(
     {
       of: ({ expirySlot }) => expirySlot,
@@ -172,7 +175,7 @@ export class KeyedMessages {
         this.#expirySlots[row] = slot
       },
     },
-    (a, b) => expiresBefore(this.#pool.runAt(a), this.#pool.runAt(b)),
+    (a, b) => expiresBefore(this.#pool.rangeAt(a), this.#pool.rangeAt(b)),
   )
 
   /** Number of ready messages of all keys, including busy keys. */
@@ -195,7 +198,7 @@ export class KeyedMessages {
   }
 
   /** The first moved-back message for an SQS receive that ignores the order of keys. */
-  get firstMovedBack(): MessageRun | undefined {
+  get firstMovedBack(): MessageRange | undefined {
     return this.#movedBack.first
   }
 
@@ -203,10 +206,10 @@ export class KeyedMessages {
    * Updates the index of moved-back messages. Call it with `change` 1 when such messages have become ready, and with -1
    * when they have stopped being ready.
    */
-  indexMovedBack(run: MessageRun, change: 1 | -1): void {
-    const rank = movedBackRank(run.metadata!)
-    if (change > 0) this.#movedBack.push(rank, run)
-    else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), rank)!.remove()
+  indexMovedBack(range: MessageRange, change: 1 | -1): void {
+    const rank = movedBackRank(range.metadata!)
+    if (change > 0) this.#movedBack.push(rank, range)
+    else for (let i = 0; i < range.count; i++) this.#movedBack.find(partOf(range, i, 1), rank)!.remove()
   }
 
   /**
@@ -260,7 +263,7 @@ export class KeyedMessages {
   get expiresMs(): number {
     const row = this.#expiringRows.first
     const headMs = expiresMs(this.#expiringHeads.first?.head.metadata)
-    return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.runAt(row).metadata))
+    return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.rangeAt(row).metadata))
   }
 
   /** Machine time at which the rate limiter of a key must be checked next. Infinity if there is none. */
@@ -274,47 +277,51 @@ export class KeyedMessages {
   }
 
   /** Adds messages behind those of the same key. If the key had neither ready nor busy messages, it gets `turn`. */
-  append(run: MessageRun, turn: number): void {
-    const { key } = run.metadata!
+  append(range: MessageRange, turn: number): void {
+    const { key } = range.metadata!
     const known = this.#keys.get(key!)
     if (known !== undefined && known.front.length === 0 && known.busy === 0) known.turn = turn
-    this.#append(known ?? this.addKey(key!, turn), run)
+    this.#append(known ?? this.addKey(key!, turn), range)
   }
 
   /**
    * Adds a message in front of all others with its key. Its order key must precede theirs. If the key had neither ready
    * nor busy messages, `turn` becomes its place in the round robin.
    */
-  prepend(run: MessageRun, turn: number): void {
-    if ((this.#keys.get(run.metadata!.key!)?.length ?? 0) > 0) this.requeue(run)
-    else this.append(run, turn)
+  prepend(range: MessageRange, turn: number): void {
+    if ((this.#keys.get(range.metadata!.key!)?.length ?? 0) > 0) this.requeue(range)
+    else this.append(range, turn)
   }
 
   /** Adds messages from a checkpoint, in their order. */
-  restore(run: MessageRun): void {
-    this.#append(this.#listOf(run), run)
+  restore(range: MessageRange): void {
+    this.#append(this.#listOf(range), range)
   }
 
   /** Returns a delivered message to its original position. */
-  requeue(run: MessageRun): void {
-    const keyQueue = this.#listOf(run)
-    if (keyQueue.length === 0) return this.#append(keyQueue, run)
+  requeue(range: MessageRange): void {
+    const keyQueue = this.#listOf(range)
+    if (keyQueue.length === 0) return this.#append(keyQueue, range)
     const { head } = keyQueue
-    if (!isBehind(run, head)) {
+    if (!isBehind(range, head)) {
       this.#insert(keyQueue, head, 0)
-      this.#begin(keyQueue, run)
+      this.#begin(keyQueue, range)
     } else if (keyQueue !== keyQueue.owner) {
       // The moved-back list may be very long, so search it by sampling and not from its start.
-      const after = this.#rowAt(keyQueue, run)
-      this.#insert(keyQueue, run, after === 0 ? keyQueue.lastRow : this.#pool.previous(after))
+      const after = this.#rowAt(keyQueue, range)
+      this.#insert(keyQueue, range, after === 0 ? keyQueue.lastRow : this.#pool.previous(after))
     } else {
       let before = 0
-      for (let row = keyQueue.firstRow; row !== 0 && isBehind(run, this.#pool.runAt(row)); row = this.#pool.next(row)) {
+      for (
+        let row = keyQueue.firstRow;
+        row !== 0 && isBehind(range, this.#pool.rangeAt(row));
+        row = this.#pool.next(row)
+      ) {
         before = row
       }
-      this.#insert(keyQueue, run, before)
+      this.#insert(keyQueue, range, before)
     }
-    this.#count(keyQueue, run.count)
+    this.#count(keyQueue, range.count)
   }
 
   /**
@@ -329,34 +336,34 @@ export class KeyedMessages {
   }
 
   /**
-   * Whether an SQS receive with `batchesKeys` holds a message of the key that lies between `run` and the key's first
+   * Whether an SQS receive with `batchesKeys` holds a message of the key that lies between `range` and the key's first
    * ready message.
    */
-  hasBatchedAfter({ owner: { batched }, head }: KeyQueue, run: MessageRun): boolean {
-    return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
+  hasBatchedAfter({ owner: { batched }, head }: KeyQueue, range: MessageRange): boolean {
+    return batched !== undefined && countBefore(batched, head) > countBefore(batched, range)
   }
 
   /**
    * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
    * longer does.
    */
-  setBatched(run: MessageRun, isBatched: boolean): void {
-    const keyQueue = this.#keys.get(run.metadata!.key!)
+  setBatched(range: MessageRange, isBatched: boolean): void {
+    const keyQueue = this.#keys.get(range.metadata!.key!)
     if (keyQueue === undefined) return
     keyQueue.batched ??= []
-    const slot = countBefore(keyQueue.batched, run)
-    if (isBatched) keyQueue.batched.splice(slot, 0, run)
+    const slot = countBefore(keyQueue.batched, range)
+    if (isBatched) keyQueue.batched.splice(slot, 0, range)
     else keyQueue.batched.splice(slot, 1)
     this.#changed(keyQueue)
   }
 
-  hasReadyBefore(run: MessageRun): boolean {
-    const keyQueue = this.#known(run.metadata).front
-    return keyQueue.length > 0 && byOrder(keyQueue.head, run) < 0
+  hasReadyBefore(range: MessageRange): boolean {
+    const keyQueue = this.#known(range.metadata).front
+    return keyQueue.length > 0 && byOrder(keyQueue.head, range) < 0
   }
 
   /** Takes the first message of the key queue for delivery. The key becomes busy, and its next turn is `turn`. */
-  take(keyQueue: KeyQueue, turn: number, nowMs: number): MessageRun {
+  take(keyQueue: KeyQueue, turn: number, nowMs: number): MessageRange {
     const { head } = keyQueue
     this.#countTaken(keyQueue.owner, turn, nowMs)
     this.#removeHead(keyQueue, 1)
@@ -367,12 +374,12 @@ export class KeyedMessages {
    * Takes the first moved-back message for delivery. Its key becomes busy, and `turn` becomes the key's next place in
    * the round robin.
    */
-  takeMovedBack(turn: number, nowMs: number): MessageRun {
-    const run = this.firstMovedBack!
-    const keyQueue = this.#known(run.metadata)
+  takeMovedBack(turn: number, nowMs: number): MessageRange {
+    const range = this.firstMovedBack!
+    const keyQueue = this.#known(range.metadata)
     this.#countTaken(keyQueue, turn, nowMs)
-    this.#findIn(keyQueue.movedBack, run)!.remove()
-    return run
+    this.#findIn(keyQueue.movedBack, range)!.remove()
+    return range
   }
 
   #countTaken(keyQueue: KeyQueue, turn: number, nowMs: number): void {
@@ -388,7 +395,7 @@ export class KeyedMessages {
   }
 
   /** Removes the first message of the key, and those that follow it directly, at most `most`. */
-  drop(keyQueue: KeyQueue, most: number): MessageRun {
+  drop(keyQueue: KeyQueue, most: number): MessageRange {
     const { head } = keyQueue
     const count = Math.min(head.count, most)
     this.#removeHead(keyQueue, count)
@@ -396,29 +403,29 @@ export class KeyedMessages {
   }
 
   /** Takes messages that expire next, at most `most`. There must be some. */
-  takeExpiring(most: number): MessageRun {
+  takeExpiring(most: number): MessageRange {
     const keyQueue = this.#expiringHeads.first
     const row = this.#expiringRows.first
-    const run = row === undefined ? undefined : this.#pool.runAt(row)
-    if (keyQueue !== undefined && (run === undefined || expiresBefore(keyQueue.head, run)))
+    const range = row === undefined ? undefined : this.#pool.rangeAt(row)
+    if (keyQueue !== undefined && (range === undefined || expiresBefore(keyQueue.head, range)))
       return this.drop(keyQueue, most)
-    const count = Math.min(run!.count, most)
-    this.#removeRow(this.#listOf(run!), row!, run!, count)
-    return partOf(run!, 0, count)
+    const count = Math.min(range!.count, most)
+    this.#removeRow(this.#listOf(range!), row!, range!, count)
+    return partOf(range!, 0, count)
   }
 
   /** Finds a ready message of the key. */
-  find(key: string, wanted: MessageRun): Found | undefined {
+  find(key: string, wanted: MessageRange): Found | undefined {
     const keyQueue = this.#keys.get(key)
     return this.#findIn(keyQueue, wanted) ?? this.#findIn(keyQueue?.movedBack, wanted)
   }
 
-  #findIn(keyQueue: KeyQueue | undefined, wanted: MessageRun): Found | undefined {
+  #findIn(keyQueue: KeyQueue | undefined, wanted: MessageRange): Found | undefined {
     if (keyQueue === undefined || keyQueue.length === 0) return undefined
     const row = isBehind(wanted, keyQueue.head) ? this.#rowAt(keyQueue, wanted) : 0
-    const whole = row === 0 ? keyQueue.head : this.#pool.runAt(row)
-    const run = messageIn(whole, wanted)
-    return run && { run, remove: () => this.#removeInside(keyQueue, row, whole, run) }
+    const whole = row === 0 ? keyQueue.head : this.#pool.rangeAt(row)
+    const range = messageIn(whole, wanted)
+    return range && { range, remove: () => this.#removeInside(keyQueue, row, whole, range) }
   }
 
   /**
@@ -426,27 +433,28 @@ export class KeyedMessages {
    * have millions of rows and has no index. So the search samples the pool, begins at the nearest sampled row of this
    * key queue, and then passes about `SAMPLED_ROWS` rows. Replicas may sample different rows, but get the same result.
    */
-  #rowAt(keyQueue: KeyQueue, wanted: MessageRun): number {
+  #rowAt(keyQueue: KeyQueue, wanted: MessageRange): number {
     const pool = this.#pool
     let row = keyQueue.firstRow
     for (let first = 1; keyQueue.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
       // The offset in the range varies. With a fixed offset, keys whose rows alternate regularly could be missed.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
-      const run = pool.runAt(sample)
+      const range = pool.rangeAt(sample)
       const isInList =
-        run.metadata?.key === keyQueue.key && run.metadata.movedBackAt > 0 === (keyQueue !== keyQueue.owner)
-      if (isInList && isBehind(wanted, run) && isBehind(run, pool.runAt(row))) row = sample
+        range.metadata?.key === keyQueue.key && range.metadata.movedBackAt > 0 === (keyQueue !== keyQueue.owner)
+      if (isInList && isBehind(wanted, range) && isBehind(range, pool.rangeAt(row))) row = sample
     }
-    while (row !== 0 && isBehind(wanted, pool.runAt(row))) row = pool.next(row)
+    while (row !== 0 && isBehind(wanted, pool.rangeAt(row))) row = pool.next(row)
     return row
   }
 
   /**
-   * Removes `message` from the run `whole`, which is in the pool row `row`, or is the key's first run if `row` is 0.
+   * Removes `message` from the range `whole`, which is in the pool row `row`, or is the key's first range if `row` is
+   * 0.
    */
-  #removeInside(keyQueue: KeyQueue, row: number, whole: MessageRun, message: MessageRun): void {
-    const rest = runsAround(whole, message)
-    // Insert the remaining parts behind the run, and then remove the run as a whole.
+  #removeInside(keyQueue: KeyQueue, row: number, whole: MessageRange, message: MessageRange): void {
+    const rest = rangesAround(whole, message)
+    // Insert the remaining parts behind the range, and then remove the range as a whole.
     for (const part of rest.toReversed()) this.#insert(keyQueue, part, row)
     this.#count(keyQueue, whole.count - 1)
     if (row === 0) this.#removeHead(keyQueue, whole.count)
@@ -457,7 +465,7 @@ export class KeyedMessages {
    * Marks the key of these messages as busy, so that its ready messages wait. The messages themselves are outside the
    * key's list, for example in flight.
    */
-  hold({ metadata, count }: MessageRun): void {
+  hold({ metadata, count }: MessageRange): void {
     const keyQueue = this.#known(metadata)
     keyQueue.busy += count
     this.#changed(keyQueue)
@@ -507,7 +515,7 @@ export class KeyedMessages {
   }
 
   /** Returns the `most` oldest ready messages, possibly with further ones, without removing them. */
-  longestWaiting(most: number): MessageRun[] {
+  longestWaiting(most: number): MessageRange[] {
     // The `most` oldest messages all belong to the `most` keys with the oldest first messages.
     const keyQueues = firstSorted(
       this.#lists(),
@@ -515,17 +523,17 @@ export class KeyedMessages {
       (a, b) => byOrder(a.head, b.head),
       ({ length }) => length > 0,
     )
-    const runs: MessageRun[] = []
+    const ranges: MessageRange[] = []
     for (const { head, firstRow } of keyQueues) {
-      runs.push(head)
+      ranges.push(head)
       let left = most - head.count
       for (let row = firstRow; row !== 0 && left > 0; row = this.#pool.next(row)) {
-        const run = this.#pool.runAt(row)
-        runs.push(run)
-        left -= run.count
+        const range = this.#pool.rangeAt(row)
+        ranges.push(range)
+        left -= range.count
       }
     }
-    return runs
+    return ranges
   }
 
   capture(): CapturedKeyed {
@@ -541,7 +549,7 @@ export class KeyedMessages {
    * messages must not change until it has finished.
    */
   *captureInSteps(): Generator<undefined, CapturedKeyed> {
-    const heads: MessageRun[] = []
+    const heads: MessageRange[] = []
     const firstRows: number[] = []
     for (const { length, head, firstRow } of this.#lists()) {
       yield
@@ -570,10 +578,10 @@ export class KeyedMessages {
   }
 
   /**
-   * Returns the main list or the moved-back list of the run's key. A moved-back list is created if it is missing, and
-   * the caller must then add the run to it.
+   * Returns the main list or the moved-back list of the range's key. A moved-back list is created if it is missing, and
+   * the caller must then add the range to it.
    */
-  #listOf({ metadata }: MessageRun): KeyQueue {
+  #listOf({ metadata }: MessageRange): KeyQueue {
     const keyQueue = this.#known(metadata)
     if (metadata!.movedBackAt === 0) return keyQueue
     keyQueue.movedBack ??= new KeyQueue(keyQueue.key, keyQueue.turn, keyQueue)
@@ -596,14 +604,14 @@ export class KeyedMessages {
     this.#changed(keyQueue)
   }
 
-  #append(keyQueue: KeyQueue, run: MessageRun): void {
-    if (keyQueue.length === 0) this.#begin(keyQueue, run)
-    else this.#insert(keyQueue, run, keyQueue.lastRow)
-    this.#count(keyQueue, run.count)
+  #append(keyQueue: KeyQueue, range: MessageRange): void {
+    if (keyQueue.length === 0) this.#begin(keyQueue, range)
+    else this.#insert(keyQueue, range, keyQueue.lastRow)
+    this.#count(keyQueue, range.count)
   }
 
-  /** Makes the run the first one of the key. */
-  #begin(keyQueue: KeyQueue, head: MessageRun): void {
+  /** Makes the range the first one of the key. */
+  #begin(keyQueue: KeyQueue, head: MessageRange): void {
     // The order of the round robin depends on the first message, so the key must leave it before that changes.
     this.#turns.remove(keyQueue)
     keyQueue.head = head
@@ -612,34 +620,34 @@ export class KeyedMessages {
     else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
   }
 
-  /** Puts the messages into the pool, behind the row `before`, or behind the first run if `before` is 0. */
-  #insert(keyQueue: KeyQueue, run: MessageRun, before: number): void {
+  /** Puts the messages into the pool, behind the row `before`, or behind the first range if `before` is 0. */
+  #insert(keyQueue: KeyQueue, range: MessageRange, before: number): void {
     const after = before === 0 ? keyQueue.firstRow : this.#pool.next(before)
     // Messages of one key mostly share one metadata object.
     const { metadata } = keyQueue.head
-    const isCopy = metadata !== run.metadata && isSameMetadata(metadata, run.metadata)
-    const row = this.#pool.add(isCopy ? withMetadata(run, metadata) : run)
+    const isCopy = metadata !== range.metadata && isSameMetadata(metadata, range.metadata)
+    const row = this.#pool.add(isCopy ? withMetadata(range, metadata) : range)
     this.#pool.link(before, row)
     this.#pool.link(row, after)
     if (before === 0) keyQueue.firstRow = row
     if (after === 0) keyQueue.lastRow = row
-    if (expiresMs(run.metadata) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
+    if (expiresMs(range.metadata) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
   }
 
-  /** Removes the first `count` messages of the key queue. They must all be in its first run. */
+  /** Removes the first `count` messages of the key queue. They must all be in its first range. */
   #removeHead(keyQueue: KeyQueue, count: number): void {
     const { head, firstRow } = keyQueue
     if (count < head.count) this.#begin(keyQueue, afterFirst(head, count))
     else if (firstRow !== 0) {
-      this.#begin(keyQueue, this.#pool.runAt(firstRow))
+      this.#begin(keyQueue, this.#pool.rangeAt(firstRow))
       this.#freeRow(keyQueue, firstRow)
     } else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
     this.#count(keyQueue, -count)
   }
 
   /** Removes the first messages of the row. */
-  #removeRow(keyQueue: KeyQueue, row: number, run: MessageRun, count: number): void {
-    if (count < run.count) this.#pool.write(row, afterFirst(run, count))
+  #removeRow(keyQueue: KeyQueue, row: number, range: MessageRange, count: number): void {
+    if (count < range.count) this.#pool.write(row, afterFirst(range, count))
     else this.#freeRow(keyQueue, row)
     this.#count(keyQueue, -count)
   }

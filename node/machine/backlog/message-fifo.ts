@@ -10,13 +10,13 @@
  * Two invariants hold:
  *
  * 1. Order keys rise from head to tail.
- * 2. Two neighbouring runs that follow each other directly are stored as one run. So equal lists have equal runs.
+ * 2. Two neighbouring ranges that follow each other directly are stored as one range. So equal lists have equal ranges.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { isSameButForTimes, isSameMetadata, type MessageMetadata, withTimes } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import { isBehind, type MessageRun, partOf } from './order-key.ts'
-import { type Found, messageIn, runsAround } from './single-message.ts'
+import { isBehind, type MessageRange, partOf } from './order-key.ts'
+import { type Found, messageIn, rangesAround } from './single-message.ts'
 
 /**
  * Each new block has twice as many rows as the one before, up to the largest size. So a quiet queue costs little, and a
@@ -31,15 +31,15 @@ const TIMES = 3
 
 interface Block {
   readonly indexes: Float64Array
-  /** Position of each run's first message. */
+  /** Position of each range's first message. */
   readonly positions: Uint32Array
   readonly counts: Uint32Array
   /** Undefined while no message of the block has metadata or an explicit order key. */
   optional: OptionalColumns | undefined
   /**
-   * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Runs whose metadata differs only in these times
-   * share one metadata object, which saves an object for each run. If the column is undefined, or `expiresMs` is 0, the
-   * times are those in the metadata.
+   * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Ranges whose metadata differs only in these times
+   * share one metadata object, which saves an object for each range. If the column is undefined, or `expiresMs` is 0,
+   * the times are those in the metadata.
    */
   times: Float64Array | undefined
   /** The first row that is not written yet. */
@@ -55,9 +55,9 @@ interface Block {
 export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
-  /** The row of the first run that is left, in the first block. */
+  /** The row of the first range that is left, in the first block. */
   #head = 0
-  /** Number of messages that were already taken from the run in row `#head`. */
+  /** Number of messages that were already taken from the range in row `#head`. */
   #taken = 0
   #length = 0
 
@@ -65,77 +65,77 @@ export class MessageFifo {
     return this.#length
   }
 
-  /** The first run. Undefined if the list is empty. */
-  get first(): MessageRun | undefined {
-    return this.#length === 0 ? undefined : runAt(this.#first!, this.#head, this.#taken, Number.POSITIVE_INFINITY)
+  /** The first range. Undefined if the list is empty. */
+  get first(): MessageRange | undefined {
+    return this.#length === 0 ? undefined : rangeAt(this.#first!, this.#head, this.#taken, Number.POSITIVE_INFINITY)
   }
 
-  append(run: MessageRun): void {
-    const { index, position, count } = run
+  append(range: MessageRange): void {
+    const { index, position, count } = range
     this.#length += count
     const last = this.#last
     if (last !== undefined && this.#length > count) {
       const row = last.tail - 1
       const isNext = last.indexes[row] === index && last.positions[row]! + last.counts[row]! === position
-      if (isNext && isAlike(last, row, run)) {
+      if (isNext && isAlike(last, row, range)) {
         last.counts[row] = last.counts[row]! + count
         return
       }
     }
-    writeRow(this.#writable(), run)
+    writeRow(this.#writable(), range)
   }
 
-  /** Takes at least one and at most `most` messages of the first run. The list must not be empty. */
-  take(most: number): MessageRun {
+  /** Takes at least one and at most `most` messages of the first range. The list must not be empty. */
+  take(most: number): MessageRange {
     const block = this.#first!
-    const run = runAt(block, this.#head, this.#taken, most)
-    this.#length -= run.count
-    this.#taken += run.count
+    const range = rangeAt(block, this.#head, this.#taken, most)
+    this.#length -= range.count
+    this.#taken += range.count
     if (this.#taken === block.counts[this.#head]) this.#nextRow(block)
-    return run
+    return range
   }
 
   /** Takes the last message. The list must not be empty. */
-  takeLast(): MessageRun {
+  takeLast(): MessageRange {
     const block = this.#last!
     const row = block.tail - 1
-    const run = this.#runAt(block, row)
-    const message = partOf(run, run.count - 1, 1)
-    const emptiesBlock = run.count === 1 && row === (block === this.#first ? this.#head : 0)
+    const range = this.#rangeAt(block, row)
+    const message = partOf(range, range.count - 1, 1)
+    const emptiesBlock = range.count === 1 && row === (block === this.#first ? this.#head : 0)
     if (block.captured || emptiesBlock) {
       this.#remove(this.#blocks().at(-2), block, row, message)
       return message
     }
-    if (run.count === 1) block.tail--
+    if (range.count === 1) block.tail--
     else block.counts[row] = block.counts[row]! - 1
     this.#length--
     return message
   }
 
   /** Finds the message by its order key. */
-  find(wanted: MessageRun): Found | undefined {
+  find(wanted: MessageRange): Found | undefined {
     if (this.#length === 0) return undefined
     const blocks = this.#blocks()
-    const [slot, row] = seek(blocks, this.#head, (run) => isBehind(wanted, run))
+    const [slot, row] = seek(blocks, this.#head, (range) => isBehind(wanted, range))
     const block = blocks[slot]
-    const run = block && messageIn(this.#runAt(block, row), wanted)
-    return run && { run, remove: () => this.#remove(blocks[slot - 1], block!, row, run) }
+    const range = block && messageIn(this.#rangeAt(block, row), wanted)
+    return range && { range, remove: () => this.#remove(blocks[slot - 1], block!, row, range) }
   }
 
   /** Returns the messages of the row that were not taken yet. */
-  #runAt(block: Block, row: number): MessageRun {
+  #rangeAt(block: Block, row: number): MessageRange {
     const taken = block === this.#first && row === this.#head ? this.#taken : 0
-    return runAt(block, row, taken, Number.POSITIVE_INFINITY)
+    return rangeAt(block, row, taken, Number.POSITIVE_INFINITY)
   }
 
-  #remove(before: Block | undefined, block: Block, row: number, message: MessageRun): void {
-    const runs: MessageRun[] = []
+  #remove(before: Block | undefined, block: Block, row: number, message: MessageRange): void {
+    const ranges: MessageRange[] = []
     for (let each = before === undefined ? this.#head : 0; each < block.tail; each++) {
-      if (each === row) runs.push(...runsAround(this.#runAt(block, each), message))
-      else runs.push(this.#runAt(block, each))
+      if (each === row) ranges.push(...rangesAround(this.#rangeAt(block, each), message))
+      else ranges.push(this.#rangeAt(block, each))
     }
-    const half = runs.length > BLOCK_ROWS_MAX ? runs.length >> 1 : 0
-    const copies = [runs.slice(0, half), runs.slice(half)].filter(({ length }) => length > 0).map(blockOf)
+    const half = ranges.length > BLOCK_ROWS_MAX ? ranges.length >> 1 : 0
+    const copies = [ranges.slice(0, half), ranges.slice(half)].filter(({ length }) => length > 0).map(blockOf)
     for (const [i, copy] of copies.entries()) copy.next = copies[i + 1] ?? block.next
     if (block === this.#last) this.#last = copies.at(-1) ?? before
     if (before === undefined) {
@@ -171,7 +171,7 @@ export class MessageFifo {
     return new CapturedMessages(blocks, this.#head, this.#taken, this.#length)
   }
 
-  /** Advances to the next row after all messages of the first run were taken. */
+  /** Advances to the next row after all messages of the first range were taken. */
   #nextRow(block: Block): void {
     this.#taken = 0
     if (++this.#head < block.tail) return
@@ -210,28 +210,28 @@ function emptyBlock(rows: number): Block {
   }
 }
 
-/** Returns a full block with these runs. */
-function blockOf(runs: readonly MessageRun[]): Block {
-  const block = emptyBlock(runs.length)
-  for (const run of runs) writeRow(block, run)
+/** Returns a full block with these ranges. */
+function blockOf(ranges: readonly MessageRange[]): Block {
+  const block = emptyBlock(ranges.length)
+  for (const range of ranges) writeRow(block, range)
   return block
 }
 
-function writeRow(block: Block, run: MessageRun): void {
+function writeRow(block: Block, range: MessageRange): void {
   const row = block.tail++
-  block.indexes[row] = run.index
-  block.positions[row] = run.position
-  block.counts[row] = run.count
-  if (needsOptionalColumns(run)) block.optional ??= new OptionalColumns(block.indexes.length)
-  if (block.optional !== undefined) setOptional(block, row, run)
+  block.indexes[row] = range.index
+  block.positions[row] = range.position
+  block.counts[row] = range.count
+  if (needsOptionalColumns(range)) block.optional ??= new OptionalColumns(block.indexes.length)
+  if (block.optional !== undefined) setOptional(block, row, range)
 }
 
 /**
- * Returns the index of the block and the row of the first run for which `isPassed` is false. The search begins at row
- * `head` of the first block. If `isPassed` is true for all runs, the index is `blocks.length`.
+ * Returns the index of the block and the row of the first range for which `isPassed` is false. The search begins at row
+ * `head` of the first block. If `isPassed` is true for all ranges, the index is `blocks.length`.
  */
-function seek(blocks: readonly Block[], head: number, isPassed: (run: MessageRun) => boolean): [number, number] {
-  const isRowPassed = (block: Block, row: number) => isPassed(runAt(block, row, 0, Number.POSITIVE_INFINITY))
+function seek(blocks: readonly Block[], head: number, isPassed: (range: MessageRange) => boolean): [number, number] {
+  const isRowPassed = (block: Block, row: number) => isPassed(rangeAt(block, row, 0, Number.POSITIVE_INFINITY))
   const slot = partitionPoint(blocks.length, (i) => isRowPassed(blocks[i]!, blocks[i]!.tail - 1))
   const block = blocks[slot]
   const first = slot === 0 ? head : 0
@@ -241,11 +241,11 @@ function seek(blocks: readonly Block[], head: number, isPassed: (run: MessageRun
   ]
 }
 
-function setOptional(block: Block, row: number, run: MessageRun): void {
-  const { metadata } = run
+function setOptional(block: Block, row: number, range: MessageRange): void {
+  const { metadata } = range
   const optional = block.optional!
   const previous = row === 0 ? undefined : optional.metadataAt(row - 1)
-  optional.set(row, run, 0)
+  optional.set(row, range, 0)
   if (block.times !== undefined) block.times[TIMES * row + 1] = 0
   if (metadata === undefined || previous === undefined) return
   if (metadata.expiresMs === previous.expiresMs && metadata.enqueuedMs === previous.enqueuedMs) return
@@ -263,17 +263,17 @@ function metadataAt({ optional, times }: Block, row: number): MessageMetadata | 
   return withTimes(metadata!, times[TIMES * row]!, times[TIMES * row + 1]!, times[TIMES * row + 2]!)
 }
 
-/** Whether the messages have the same metadata as the run in `row`, and directly follow it in the queue. */
-function isAlike(block: Block, row: number, run: MessageRun): boolean {
+/** Whether the messages have the same metadata as the range in `row`, and directly follow it in the queue. */
+function isAlike(block: Block, row: number, range: MessageRange): boolean {
   const { optional, counts } = block
-  if (optional === undefined) return !needsOptionalColumns(run)
-  const { orderIndex, orderNumber, metadata } = run
+  if (optional === undefined) return !needsOptionalColumns(range)
+  const { orderIndex, orderNumber, metadata } = range
   if (optional.indexAt(row) !== orderIndex || !isSameMetadata(metadataAt(block, row), metadata)) return false
   return orderIndex === 0 || optional.numberAt(row) + counts[row]! === orderNumber
 }
 
-/** Returns up to `most` messages of the run in `row`, skipping its first `taken` messages. */
-function runAt(block: Block, row: number, taken: number, most: number): MessageRun {
+/** Returns up to `most` messages of the range in `row`, skipping its first `taken` messages. */
+function rangeAt(block: Block, row: number, taken: number, most: number): MessageRange {
   const { indexes, positions, counts, optional } = block
   const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
   return {
@@ -287,14 +287,14 @@ function runAt(block: Block, row: number, taken: number, most: number): MessageR
   }
 }
 
-/** A captured list. It can be read once, from its first run to its last. */
+/** A captured list. It can be read once, from its first range to its last. */
 export class CapturedMessages {
   readonly #blocks: readonly Block[]
   #slot = 0
   #row: number
   #taken: number
   /**
-   * Number of captured messages that are left. The last run may have grown since the capture, and this number shows
+   * Number of captured messages that are left. The last range may have grown since the capture, and this number shows
    * where the captured part ends.
    */
   #left: number
@@ -310,8 +310,8 @@ export class CapturedMessages {
     return this.#left
   }
 
-  /** Skips the runs at the front for which `isPassed` is true. Call it before `next`. */
-  skipWhile(isPassed: (run: MessageRun) => boolean): void {
+  /** Skips the ranges at the front for which `isPassed` is true. Call it before `next`. */
+  skipWhile(isPassed: (range: MessageRange) => boolean): void {
     const [slot, row] = seek(this.#blocks, this.#row, isPassed)
     if (slot === 0 && row === this.#row) return
     this.#left += this.#taken
@@ -326,16 +326,16 @@ export class CapturedMessages {
     this.#taken = 0
   }
 
-  /** Returns the next run. There must be one. */
-  next(): MessageRun {
+  /** Returns the next range. There must be one. */
+  next(): MessageRange {
     const block = this.#blocks[this.#slot]!
-    const run = runAt(block, this.#row, this.#taken, this.#left)
-    this.#left -= run.count
+    const range = rangeAt(block, this.#row, this.#taken, this.#left)
+    this.#left -= range.count
     this.#taken = 0
     if (++this.#row === block.indexes.length) {
       this.#slot++
       this.#row = 0
     }
-    return run
+    return range
   }
 }

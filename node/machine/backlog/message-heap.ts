@@ -1,5 +1,5 @@
 /**
- * A small heap of messages, ordered by due time and then by order key. It is stored in columns. A row holds a run of
+ * A small heap of messages, ordered by due time and then by order key. It is stored in columns. A row holds a range of
  * messages, so a frame of messages with the same delay costs as much as one message. sorted-messages.ts joins many such
  * heaps to one long list.
  *
@@ -9,7 +9,7 @@
  */
 
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import { byOrder, type MessageRun, publishedNumber } from './order-key.ts'
+import { byOrder, type MessageRange, publishedNumber } from './order-key.ts'
 import { messageIn } from './single-message.ts'
 
 /** The columns begin small, since most heaps have few messages or none. */
@@ -30,7 +30,7 @@ const INDEX = 1
 const ROW_WORDS = 2 * ROW_NUMBERS
 const POSITION = 4
 const COUNTS = 5
-/** A run is part of one frame, so the number of its messages fits into these bits. */
+/** A range is part of one frame, so the number of its messages fits into these bits. */
 const COUNT_BITS = 16
 const COUNT_MASK = 2 ** COUNT_BITS - 1
 
@@ -62,7 +62,7 @@ export class MessageHeap {
   }
 
   /** The messages in the row, at most `most`. */
-  runAt(row: number, most = COUNT_MASK): MessageRun {
+  rangeAt(row: number, most = COUNT_MASK): MessageRange {
     const optional = this.#optional
     const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
     const counts = this.#words[ROW_WORDS * row + COUNTS]!
@@ -77,18 +77,18 @@ export class MessageHeap {
     }
   }
 
-  /** Whether the messages in the row come before a run with this due time. */
-  comesBefore(row: number, dueMs: number, run: MessageRun): boolean {
-    return (this.dueAt(row) - dueMs || byOrder(this.runAt(row), run)) < 0
+  /** Whether the messages in the row come before a range with this due time. */
+  comesBefore(row: number, dueMs: number, range: MessageRange): boolean {
+    return (this.dueAt(row) - dueMs || byOrder(this.rangeAt(row), range)) < 0
   }
 
-  push(dueMs: number, run: MessageRun): void {
+  push(dueMs: number, range: MessageRange): void {
     let row = this.#rowCount
-    // The run is first written to a spare row, and stays there until its position is found.
+    // The range is first written to a spare row, and stays there until its position is found.
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
-    this.#write(spare, dueMs, run, 0)
+    this.#write(spare, dueMs, range, 0)
     while (row > 0) {
       const parent = Math.floor((row - 1) / ARITY)
       if (!this.#isAfter(parent, spare)) break
@@ -99,22 +99,22 @@ export class MessageHeap {
   }
 
   /** Takes the first message, and those of the same row, at most `most` in all. The heap must not be empty. */
-  take(most = COUNT_MASK): MessageRun {
+  take(most = COUNT_MASK): MessageRange {
     this.#own(this.#rowCount)
-    const first = this.runAt(0, most)
-    // No other message has an order key between those of a run, so the rest of the run stays first.
-    if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.runAt(0), most)
+    const first = this.rangeAt(0, most)
+    // No other message has an order key between those of a range, so the rest of the range stays first.
+    if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.rangeAt(0), most)
     else this.#removeFirstRow()
     return first
   }
 
   /** Returns the row that has the message, or -1. */
-  rowOf(wanted: MessageRun): number {
+  rowOf(wanted: MessageRange): number {
     for (let row = 0; row < this.#rowCount; row++) {
       if (this.#numbers[ROW_NUMBERS * row + INDEX] !== wanted.index) continue
       const from = wanted.position - this.#words[ROW_WORDS * row + POSITION]!
       const isNear = from >= 0 && from < (this.#words[ROW_WORDS * row + COUNTS]! & COUNT_MASK)
-      if (isNear && messageIn(this.runAt(row), wanted) !== undefined) return row
+      if (isNear && messageIn(this.rangeAt(row), wanted) !== undefined) return row
     }
     return -1
   }
@@ -186,14 +186,14 @@ export class MessageHeap {
     return publishedNumber(this.#words[ROW_WORDS * row + POSITION]!)
   }
 
-  /** Writes the run into the row, skipping its first `i` messages. */
-  #write(row: number, dueMs: number, run: MessageRun, i: number): void {
+  /** Writes the range into the row, skipping its first `i` messages. */
+  #write(row: number, dueMs: number, range: MessageRange, i: number): void {
     this.#numbers[ROW_NUMBERS * row] = dueMs
-    this.#numbers[ROW_NUMBERS * row + INDEX] = run.index
-    this.#words[ROW_WORDS * row + POSITION] = run.position + i
-    this.#words[ROW_WORDS * row + COUNTS] = (run.attempts << COUNT_BITS) | (run.count - i)
-    if (needsOptionalColumns(run)) this.#optional ??= new OptionalColumns(this.#numbers.length / ROW_NUMBERS)
-    this.#optional?.set(row, run, i)
+    this.#numbers[ROW_NUMBERS * row + INDEX] = range.index
+    this.#words[ROW_WORDS * row + POSITION] = range.position + i
+    this.#words[ROW_WORDS * row + COUNTS] = (range.attempts << COUNT_BITS) | (range.count - i)
+    if (needsOptionalColumns(range)) this.#optional ??= new OptionalColumns(this.#numbers.length / ROW_NUMBERS)
+    this.#optional?.set(row, range, i)
   }
 
   #move(from: number, to: number): void {

@@ -118,7 +118,7 @@ export interface MessageMetadata {
 }
 
 /**
- * A message with this many consumer crashes is a possible poison message (a suspect), and is delivered in isolation.
+ * A message with this many consumer crashes is a possible poison message, and is delivered in isolation.
  */
 export const CRASH_COUNT_MAX = 2
 
@@ -363,7 +363,7 @@ export function expiresMs(metadata: MessageMetadata | undefined): number {
   return metadata === undefined ? Number.POSITIVE_INFINITY : metadata.expiresMs
 }
 
-export function isSuspect(metadata: MessageMetadata | undefined): boolean {
+export function isPossiblePoison(metadata: MessageMetadata | undefined): boolean {
   return metadata !== undefined && metadata.crashCount === CRASH_COUNT_MAX
 }
 

@@ -8,13 +8,13 @@
  */
 
 import { OptionalColumns } from './optional-columns.ts'
-import type { MessageRun } from './order-key.ts'
+import type { MessageRange } from './order-key.ts'
 
 const PAGE_BITS = 7
 const PAGE_ROWS = 2 ** PAGE_BITS
 const AT_MASK = PAGE_ROWS - 1
 
-class Page {
+class PoolPage {
   readonly indexes = new Float64Array(PAGE_ROWS)
   readonly positions = new Uint32Array(PAGE_ROWS)
   readonly counts = new Uint32Array(PAGE_ROWS)
@@ -25,8 +25,8 @@ class Page {
   /** True while a snapshot (`capture`) may read the page, so the page must be copied before it is changed. */
   isShared = false
 
-  copy(): Page {
-    const copy = new Page()
+  copy(): PoolPage {
+    const copy = new PoolPage()
     copy.indexes.set(this.indexes)
     copy.positions.set(this.positions)
     copy.counts.set(this.counts)
@@ -39,14 +39,14 @@ class Page {
 }
 
 /**
- * A filter that a scan of the pool applies to a few fields of each row, so that it need not build a run object for the
- * rows that it discards.
+ * A filter that a scan of the pool applies to a few fields of each row, so that it need not build a range object for
+ * the rows that it discards.
  */
 export type RowTest = (index: number, orderIndex: number, priority: number) => boolean
 
 /** Read access to the rows of a pool, or of its capture. */
 export interface PoolView {
-  runAt(row: number): MessageRun
+  rangeAt(row: number): MessageRange
   next(row: number): number
   /** All rows that are in use come before this one. */
   readonly end: number
@@ -58,13 +58,13 @@ export interface PoolView {
 }
 
 export class MessagePool implements PoolView {
-  readonly #pages: Page[]
+  readonly #pages: PoolPage[]
   /** The first row of the free list, or 0. Each free row links to the next one. */
   #free = 0
   /** The first row that was never used. */
   #end: number
 
-  constructor(pages: Page[] = [], end = 1) {
+  constructor(pages: PoolPage[] = [], end = 1) {
     this.#pages = pages
     this.#end = end
   }
@@ -80,7 +80,7 @@ export class MessagePool implements PoolView {
     return metadata !== undefined && test(indexes[at]!, optional.indexAt(at), metadata.priority)
   }
 
-  runAt(row: number): MessageRun {
+  rangeAt(row: number): MessageRange {
     const page = this.#pages[row >>> PAGE_BITS]!
     const at = row & AT_MASK
     const { optional } = page
@@ -105,22 +105,22 @@ export class MessagePool implements PoolView {
   }
 
   /** Puts the messages into a free row, which has no neighbours yet. */
-  add(run: MessageRun): number {
+  add(range: MessageRange): number {
     const row = this.#free === 0 ? this.#end++ : this.#free
     if (this.#free !== 0) this.#free = this.next(row)
-    this.write(row, run)
+    this.write(row, range)
     return row
   }
 
   /** Replaces the messages of the row. */
-  write(row: number, run: MessageRun): void {
+  write(row: number, range: MessageRange): void {
     const page = this.#writable(row)
     const at = row & AT_MASK
-    page.indexes[at] = run.index
-    page.positions[at] = run.position
-    page.counts[at] = run.count
-    page.attempts[at] = run.attempts
-    page.optional.set(at, run, 0)
+    page.indexes[at] = range.index
+    page.positions[at] = range.position
+    page.counts[at] = range.count
+    page.attempts[at] = range.attempts
+    page.optional.set(at, range, 0)
   }
 
   /** Makes the two rows neighbours. One of them may be 0: then the other one has no neighbour on that side. */
@@ -144,11 +144,11 @@ export class MessagePool implements PoolView {
     return new MessagePool([...this.#pages], this.#end)
   }
 
-  #writable(row: number): Page {
+  #writable(row: number): PoolPage {
     const number = row >>> PAGE_BITS
     let page = this.#pages[number]
     if (page === undefined || page.isShared) {
-      page = page === undefined ? new Page() : page.copy()
+      page = page === undefined ? new PoolPage() : page.copy()
       this.#pages[number] = page
     }
     return page

@@ -3,9 +3,9 @@
  * for its first such message, and each column is allocated on its first write.
  */
 import { isSameMetadata, type MessageMetadata } from './message-metadata.ts'
-import type { MessageRun } from './order-key.ts'
+import type { MessageRange } from './order-key.ts'
 
-export function needsOptionalColumns({ orderIndex, metadata }: MessageRun): boolean {
+export function needsOptionalColumns({ orderIndex, metadata }: MessageRange): boolean {
   return orderIndex !== 0 || metadata !== undefined
 }
 
@@ -41,8 +41,8 @@ export class OptionalColumns {
     return this.indexAt(row) === orderIndex && isSameMetadata(this.#metadata?.[row], metadata)
   }
 
-  /** Writes the order key and metadata of message `i` of the run. */
-  set(row: number, { orderIndex, orderNumber, metadata }: MessageRun, i: number): void {
+  /** Writes the order key and metadata of message `i` of the range. */
+  set(row: number, { orderIndex, orderNumber, metadata }: MessageRange, i: number): void {
     if (orderIndex !== 0 || this.#indexes !== undefined) {
       this.#indexes ??= new Float64Array(this.#rows)
       this.#numbers ??= new Float64Array(this.#rows)

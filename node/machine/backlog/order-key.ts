@@ -12,7 +12,7 @@ import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/en
 import type { MessageMetadata } from './message-metadata.ts'
 
 /** Messages that follow each other both in one entry and in a queue. */
-export interface MessageRun {
+export interface MessageRange {
   /** Index of the entry that holds the bodies. */
   readonly index: number
   /** Position of the first message in that entry. */
@@ -23,7 +23,7 @@ export interface MessageRun {
   /** Order key of the first message. The numbers of the others follow it. */
   readonly orderIndex: number
   readonly orderNumber: number
-  /** Shared by all messages of the run. */
+  /** Shared by all messages of the range. */
   readonly metadata: MessageMetadata | undefined
 }
 
@@ -47,7 +47,7 @@ export function enqueuedNumber(frame: number, enqueued: number): number {
   return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + enqueued
 }
 
-export type OrderKey = Pick<MessageRun, 'orderIndex' | 'orderNumber'>
+export type OrderKey = Pick<MessageRange, 'orderIndex' | 'orderNumber'>
 
 /**
  * The log index in the order key of a message that is pushed to the front of its queue. The first entry of a log has
@@ -69,61 +69,61 @@ export function isAtFront({ orderIndex, orderNumber }: OrderKey): boolean {
 }
 
 /**
- * Returns `count` messages of the run, beginning with its message number `from`. It copies field by field, since a
+ * Returns `count` messages of the range, beginning with its message number `from`. It copies field by field, since a
  * spread takes several times as long.
  */
-export function partOf(run: MessageRun, from: number, count: number): MessageRun {
-  const { index, position, attempts, orderIndex, metadata } = run
-  const orderNumber = orderIndex === 0 ? 0 : run.orderNumber + from
+export function partOf(range: MessageRange, from: number, count: number): MessageRange {
+  const { index, position, attempts, orderIndex, metadata } = range
+  const orderNumber = orderIndex === 0 ? 0 : range.orderNumber + from
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns a copy of the run with other metadata. It copies field by field, like `partOf`. */
-export function withMetadata(run: MessageRun, metadata: MessageMetadata | undefined): MessageRun {
-  const { index, position, count, attempts, orderIndex, orderNumber } = run
+/** Returns a copy of the range with other metadata. It copies field by field, like `partOf`. */
+export function withMetadata(range: MessageRange, metadata: MessageMetadata | undefined): MessageRange {
+  const { index, position, count, attempts, orderIndex, orderNumber } = range
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns the run without its first `count` messages. */
-export function afterFirst(run: MessageRun, count: number): MessageRun {
-  return partOf(run, count, run.count - count)
+/** Returns the range without its first `count` messages. */
+export function afterFirst(range: MessageRange, count: number): MessageRange {
+  return partOf(range, count, range.count - count)
 }
 
-/** Compares two runs by the order keys of their first messages, for sorting. */
-export function byOrder(a: MessageRun, b: MessageRun): number {
+/** Compares two ranges by the order keys of their first messages, for sorting. */
+export function byOrder(a: MessageRange, b: MessageRange): number {
   return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
 
 /**
- * Compares two runs by when they arrived in the queue. This is the queue order, except that a message that was pushed
+ * Compares two ranges by when they arrived in the queue. This is the queue order, except that a message that was pushed
  * to the front sorts by its position in the log.
  */
-export function byArrival(a: MessageRun, b: MessageRun): number {
+export function byArrival(a: MessageRange, b: MessageRange): number {
   if (isAtFront(a) && isAtFront(b)) return b.orderNumber - a.orderNumber
-  const arrived = (run: MessageRun) => (isAtFront(run) ? run.index : enqueuedAt(run))
+  const arrived = (range: MessageRange) => (isAtFront(range) ? range.index : enqueuedAt(range))
   return arrived(a) - arrived(b) || a.position - b.position
 }
 
-/** Whether the run sorts after every message of the run `before`. */
-export function isBehind(run: MessageRun, before: MessageRun): boolean {
-  const isSameEntry = enqueuedAt(run) === enqueuedAt(before)
-  return isSameEntry ? numberOf(run) >= numberOf(before) + before.count : enqueuedAt(run) > enqueuedAt(before)
+/** Whether the range sorts after every message of the range `before`. */
+export function isBehind(range: MessageRange, before: MessageRange): boolean {
+  const isSameEntry = enqueuedAt(range) === enqueuedAt(before)
+  return isSameEntry ? numberOf(range) >= numberOf(before) + before.count : enqueuedAt(range) > enqueuedAt(before)
 }
 
-/** Whether the first message of the run was enqueued before the order key was generated. */
-export function isBefore(run: MessageRun, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
-  return enqueuedAt(run) < key.endIndex || (enqueuedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
+/** Whether the first message of the range was enqueued before the order key was generated. */
+export function isBefore(range: MessageRange, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
+  return enqueuedAt(range) < key.endIndex || (enqueuedAt(range) === key.endIndex && numberOf(range) < key.endNumber)
 }
 
-/** Returns the first part of the run's order key: the index of the log entry that enqueued the run. */
-export function enqueuedAt({ index, orderIndex }: MessageRun): number {
+/** Returns the first part of the range's order key: the index of the log entry that enqueued the range. */
+export function enqueuedAt({ index, orderIndex }: MessageRange): number {
   return orderIndex === 0 ? index : orderIndex
 }
 
 /**
- * Returns the second part of the order key of the run's first message, which orders the messages that one log entry
+ * Returns the second part of the order key of the range's first message, which orders the messages that one log entry
  * enqueued.
  */
-export function numberOf({ position, orderIndex, orderNumber }: MessageRun): number {
+export function numberOf({ position, orderIndex, orderNumber }: MessageRange): number {
   return orderIndex === 0 ? publishedNumber(position) : orderNumber
 }

@@ -5,13 +5,13 @@
  * A changed level is repositioned lazily, on the next lookup. So deliveries alone cause no sorting.
  */
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, type MessageRange } from './order-key.ts'
 import type { PriorityLevel } from './priority-level.ts'
 
 /** A level with the sort keys that it had when it was last positioned. */
 interface Sorted extends Slots {
   readonly level: PriorityLevel
-  first: MessageRun | undefined
+  first: MessageRange | undefined
   expiresMs: number
   isStale: boolean
 }

@@ -1,7 +1,7 @@
 /** The messages of a queue that have no key and the same priority. They are delivered in the order of enqueuing. */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { expiresMs } from './message-metadata.ts'
-import { byOrder, type MessageRun, partOf } from './order-key.ts'
+import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
@@ -43,33 +43,33 @@ export class PriorityLevel {
   }
 
   /** Adds messages behind all others. */
-  append(run: MessageRun): void {
-    const key = listKey(run)
-    if (key === undefined) this.#list.append(run)
-    else this.#keyed().append(key, run)
+  append(range: MessageRange): void {
+    const key = listKey(range)
+    if (key === undefined) this.#list.append(range)
+    else this.#keyed().append(key, range)
   }
 
   /** Returns delivered messages to their original positions. */
-  requeue(run: MessageRun): void {
-    const key = listKey(run)
-    if (key === undefined) this.#list.requeue(run)
-    else this.#keyed().requeue(key, run)
+  requeue(range: MessageRange): void {
+    const key = listKey(range)
+    if (key === undefined) this.#list.requeue(range)
+    else this.#keyed().requeue(key, range)
   }
 
-  get first(): MessageRun | undefined {
+  get first(): MessageRange | undefined {
     return this.#isListFirst ? this.#list.first : this.#lists!.first
   }
 
   /** Takes the first message, and those that follow it directly, at most `most` in all. There must be one. */
-  take(most: number): MessageRun {
+  take(most: number): MessageRange {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
   /**
-   * The runs among which the caller finds the longest-waiting message of this level. There are several, since a message
-   * that was pushed to the front may have arrived after those behind it.
+   * The ranges among which the caller finds the longest-waiting message of this level. There are several, since a
+   * message that was pushed to the front may have arrived after those behind it.
    */
-  get earliest(): readonly (MessageRun | undefined)[] {
+  get earliest(): readonly (MessageRange | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }
 
@@ -79,12 +79,12 @@ export class PriorityLevel {
   }
 
   /** Takes the last of the ordinary messages without a TTL. There must be one. */
-  takeLast(): MessageRun {
+  takeLast(): MessageRange {
     return this.#list.takeLast()
   }
 
   /** The first of the messages that were not moved back. */
-  get firstUnmoved(): MessageRun | undefined {
+  get firstUnmoved(): MessageRange | undefined {
     const [plain, other] = [this.#list.first, this.#lists?.firstUnmoved]
     return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
   }
@@ -93,18 +93,18 @@ export class PriorityLevel {
    * Takes up to `most` consecutive messages, beginning with the first one that was not moved back. There must be such a
    * message.
    */
-  takeUnmoved(most: number): MessageRun {
+  takeUnmoved(most: number): MessageRange {
     if (this.firstMovedBack === undefined) return this.take(most)
     const key = listKey(this.firstUnmoved!)
     return key === undefined ? this.#list.take(most) : this.#lists!.takeOf(key, most)
   }
 
   /** The message that was moved back first. */
-  get firstMovedBack(): MessageRun | undefined {
+  get firstMovedBack(): MessageRange | undefined {
     return this.#movedBack?.first
   }
 
-  takeMovedBack(): MessageRun {
+  takeMovedBack(): MessageRange {
     const moved = this.firstMovedBack!
     this.#lists!.find(listKey(moved)!, moved)!.remove()
     return moved
@@ -114,15 +114,15 @@ export class PriorityLevel {
    * Updates the index of moved-back messages. Call it with `change` 1 when such messages have entered the level, and
    * with -1 when they have left it.
    */
-  indexMovedBack(run: MessageRun, change: 1 | -1): void {
-    const { movedBackAt } = run.metadata!
+  indexMovedBack(range: MessageRange, change: 1 | -1): void {
+    const { movedBackAt } = range.metadata!
     this.#movedBack ??= new SortedMessages()
-    if (change > 0) this.#movedBack.push(movedBackAt, run)
-    else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), movedBackAt)!.remove()
+    if (change > 0) this.#movedBack.push(movedBackAt, range)
+    else for (let i = 0; i < range.count; i++) this.#movedBack.find(partOf(range, i, 1), movedBackAt)!.remove()
   }
 
   /** Takes messages that expire next. There must be some. */
-  takeExpiring(most: number): MessageRun {
+  takeExpiring(most: number): MessageRange {
     return this.#lists!.takeExpiring(most)
   }
 
@@ -130,7 +130,7 @@ export class PriorityLevel {
    * Finds the message in the list with this key, which is from `listKey`. Also searches the matching moved-back list,
    * since the message may have been moved back after the key was computed.
    */
-  find(key: string | undefined, wanted: MessageRun): Found | undefined {
+  find(key: string | undefined, wanted: MessageRange): Found | undefined {
     const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
     return found ?? this.#lists?.find((key ?? '') + MOVED_BACK, wanted)
   }
@@ -161,7 +161,7 @@ export class PriorityLevel {
 }
 
 /** The key of the list that a message belongs to. Undefined for ordinary messages without a TTL. */
-export function listKey({ metadata }: MessageRun): string | undefined {
+export function listKey({ metadata }: MessageRange): string | undefined {
   if (metadata === undefined) return undefined
   const { isDead, ttlMs, movedBackAt } = metadata
   const key = isDead ? deadLetterKey(metadata) : ttlMs === Number.POSITIVE_INFINITY ? undefined : ttlKey(ttlMs)

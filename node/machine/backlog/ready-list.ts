@@ -4,7 +4,7 @@
  */
 
 import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
-import { isAtFront, type MessageRun } from './order-key.ts'
+import { isAtFront, type MessageRange } from './order-key.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
@@ -24,40 +24,40 @@ export class ReadyList {
     return this.#ready.length + this.#returned.length + (this.#front?.length ?? 0)
   }
 
-  get first(): MessageRun | undefined {
+  get first(): MessageRange | undefined {
     return this.#front?.first ?? this.#returned.first ?? this.#ready.first
   }
 
   /** The earliest message that was pushed to the front, and the first of the others. One of them has waited longest. */
-  get earliest(): readonly (MessageRun | undefined)[] {
+  get earliest(): readonly (MessageRange | undefined)[] {
     return [this.#front?.last, this.#returned.first ?? this.#ready.first]
   }
 
   /** Appends messages that were never delivered. */
-  append(run: MessageRun): void {
-    this.#ready.append(run)
+  append(range: MessageRange): void {
+    this.#ready.append(range)
   }
 
   /** Returns delivered messages to their original positions. */
-  requeue(run: MessageRun): void {
-    if (!isAtFront(run)) return this.#returned.push(0, run)
+  requeue(range: MessageRange): void {
+    if (!isAtFront(range)) return this.#returned.push(0, range)
     this.#front ??= new SortedMessages()
-    this.#front.push(0, run)
+    this.#front.push(0, range)
   }
 
   /** Takes the first message, and those that follow it directly, at most `most` in all. The list must not be empty. */
-  take(most: number): MessageRun {
+  take(most: number): MessageRange {
     if (this.#front?.length) return this.#front.take()
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
   }
 
   /** Removes and returns the last message. The list must not be empty. */
-  takeLast(): MessageRun {
+  takeLast(): MessageRange {
     if (this.#ready.length > 0) return this.#ready.takeLast()
     return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()
   }
 
-  find(wanted: MessageRun): Found | undefined {
+  find(wanted: MessageRange): Found | undefined {
     if (isAtFront(wanted)) return this.#front?.find(wanted, 0)
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
   }

@@ -9,7 +9,7 @@
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { expiresMs } from './message-metadata.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, type MessageRange } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 
@@ -17,7 +17,7 @@ import { afterRemoval, type Found } from './single-message.ts'
 class KeyedList extends ReadyList implements Slots {
   readonly key: string
   readonly slots = [-1, -1, -1]
-  head!: MessageRun
+  head!: MessageRange
 
   constructor(key: string) {
     super()
@@ -43,17 +43,17 @@ export class ReadyLists {
   }
 
   /** The first message of all lists. */
-  get first(): MessageRun | undefined {
+  get first(): MessageRange | undefined {
     return this.#byAge.first?.head
   }
 
   /** The first message of all lists, not counting messages that were moved back. */
-  get firstUnmoved(): MessageRun | undefined {
+  get firstUnmoved(): MessageRange | undefined {
     return this.#unmovedByAge.first?.head
   }
 
   /** The first message of the list, if there is one. */
-  firstOf(key: string): MessageRun | undefined {
+  firstOf(key: string): MessageRange | undefined {
     return this.#byKey.get(key)?.head
   }
 
@@ -62,39 +62,39 @@ export class ReadyLists {
   }
 
   /** Among the first messages of all lists, the one that expires first. */
-  get expiresFirst(): MessageRun | undefined {
+  get expiresFirst(): MessageRange | undefined {
     return this.#byExpiry.first?.head
   }
 
-  append(key: string, run: MessageRun): void {
+  append(key: string, range: MessageRange): void {
     const list = this.#list(key)
-    list.append(run)
-    this.#changed(list, run.count)
+    list.append(range)
+    this.#changed(list, range.count)
   }
 
-  requeue(key: string, run: MessageRun): void {
+  requeue(key: string, range: MessageRange): void {
     const list = this.#list(key)
-    list.requeue(run)
-    this.#changed(list, run.count)
+    list.requeue(range)
+    this.#changed(list, range.count)
   }
 
   /** Takes the first message of all lists, and those that follow it directly, at most `most` in all. */
-  take(most: number): MessageRun {
+  take(most: number): MessageRange {
     return this.#takeFrom(this.#byAge.first!, most)
   }
 
   /** Takes the first message of the list, and those that follow it directly. The list must not be empty. */
-  takeOf(key: string, most: number): MessageRun {
+  takeOf(key: string, most: number): MessageRange {
     return this.#takeFrom(this.#byKey.get(key)!, most)
   }
 
   /** Takes the message that expires first, and those that follow it directly. */
-  takeExpiring(most: number): MessageRun {
+  takeExpiring(most: number): MessageRange {
     return this.#takeFrom(this.#byExpiry.first!, most)
   }
 
   /** Finds the message in the list with this key. */
-  find(key: string, wanted: MessageRun): Found | undefined {
+  find(key: string, wanted: MessageRange): Found | undefined {
     const list = this.#byKey.get(key)
     return afterRemoval(list?.find(wanted), () => this.#changed(list!, -1))
   }
@@ -124,10 +124,10 @@ export class ReadyLists {
     return list
   }
 
-  #takeFrom(list: KeyedList, most: number): MessageRun {
-    const run = list.take(most)
-    this.#changed(list, -run.count)
-    return run
+  #takeFrom(list: KeyedList, most: number): MessageRange {
+    const range = list.take(most)
+    this.#changed(list, -range.count)
+    return range
   }
 
   /** Updates the heaps after the list's length has changed by `more`. Deletes the list if it is empty. */

@@ -1,38 +1,38 @@
-/** Finds one message in the middle of a list, and takes it out of its run. */
-import { afterFirst, type MessageRun, partOf } from './order-key.ts'
+/** Finds one message in the middle of a list, and takes it out of its range. */
+import { afterFirst, type MessageRange, partOf } from './order-key.ts'
 
 /** A message that was found in a list. This object is valid until the list changes. */
 export interface Found {
-  /** A run of this one message. */
-  readonly run: MessageRun
+  /** A range of this one message. */
+  readonly range: MessageRange
   /** Takes the message out of the list. */
   readonly remove: () => void
 }
 
 /**
- * Returns the message of `run` that has the position in the log and the order key of `wanted`. The position alone does
- * not identify it, since the copies of one message in several queues may become dead letters in the same queue.
+ * Returns the message of `range` that has the position in the log and the order key of `wanted`. The position alone
+ * does not identify it, since the copies of one message in several queues may become dead letters in the same queue.
  */
-export function messageIn(run: MessageRun, wanted: MessageRun): MessageRun | undefined {
-  const from = wanted.position - run.position
-  if (run.index !== wanted.index || from < 0 || from >= run.count || run.orderIndex !== wanted.orderIndex) {
+export function messageIn(range: MessageRange, wanted: MessageRange): MessageRange | undefined {
+  const from = wanted.position - range.position
+  if (range.index !== wanted.index || from < 0 || from >= range.count || range.orderIndex !== wanted.orderIndex) {
     return undefined
   }
-  return run.orderIndex === 0 || run.orderNumber + from === wanted.orderNumber ? partOf(run, from, 1) : undefined
+  return range.orderIndex === 0 || range.orderNumber + from === wanted.orderNumber ? partOf(range, from, 1) : undefined
 }
 
-/** Returns what is left of the run without the message: up to two runs, in their order. */
-export function runsAround(run: MessageRun, { position }: MessageRun): MessageRun[] {
-  const from = position - run.position
-  return [partOf(run, 0, from), afterFirst(run, from + 1)].filter(({ count }) => count > 0)
+/** Returns what is left of the range without the message: up to two ranges, in their order. */
+export function rangesAround(range: MessageRange, { position }: MessageRange): MessageRange[] {
+  const from = position - range.position
+  return [partOf(range, 0, from), afterFirst(range, from + 1)].filter(({ count }) => count > 0)
 }
 
 /** Wraps `found`, so that its `remove` also calls `step`. */
-export function afterRemoval(found: Found | undefined, step: (run: MessageRun) => void): Found | undefined {
+export function afterRemoval(found: Found | undefined, step: (range: MessageRange) => void): Found | undefined {
   if (found === undefined) return undefined
   const remove = () => {
     found.remove()
-    step(found.run)
+    step(found.range)
   }
-  return { run: found.run, remove }
+  return { range: found.range, remove }
 }

@@ -13,12 +13,12 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { MessageHeap } from './message-heap.ts'
-import { type MessageRun, partOf } from './order-key.ts'
-import { type Found, messageIn, runsAround } from './single-message.ts'
+import { type MessageRange, partOf } from './order-key.ts'
+import { type Found, messageIn, rangesAround } from './single-message.ts'
 
 /**
- * The most runs in one of the small heaps that make up the list. With the heap's spare row this is a power of two, and
- * the columns take 24 KiB.
+ * The most ranges in one of the small heaps that make up the list. With the heap's spare row this is a power of two,
+ * and the columns take 24 KiB.
  */
 const HEAP_ROWS_MAX = 1023
 /** Only a scan finds the last row of a heap, so the heap is first halved until it has no more rows than this. */
@@ -50,48 +50,48 @@ export class SortedMessages {
   }
 
   /** The first message. Undefined if the list is empty. */
-  get first(): MessageRun | undefined {
-    return this.#length === 0 ? undefined : this.#heaps[0]!.runAt(0, 1)
+  get first(): MessageRange | undefined {
+    return this.#length === 0 ? undefined : this.#heaps[0]!.rangeAt(0, 1)
   }
 
-  push(dueMs: number, run: MessageRun): void {
-    this.#length += run.count
+  push(dueMs: number, range: MessageRange): void {
+    this.#length += range.count
     if (this.#heaps.length === 0) this.#heaps.push(new MessageHeap())
-    const slot = this.#indexOf(dueMs, run)
+    const slot = this.#indexOf(dueMs, range)
     const heap = this.#heaps[slot]!
-    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#ensureCapacity(slot, dueMs, run)
-    target.push(dueMs, run)
+    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#ensureCapacity(slot, dueMs, range)
+    target.push(dueMs, range)
   }
 
   /**
-   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list that
-   * was restored from a checkpoint is split into other runs than the original, so the state must not depend on how many
-   * messages one call returns.
+   * Takes the first message, and those of the same range, at most `most` in all. The list must not be empty. A list
+   * that was restored from a checkpoint is split into other ranges than the original, so the state must not depend on
+   * how many messages one call returns.
    */
-  take(most = 1): MessageRun {
+  take(most = 1): MessageRange {
     const heap = this.#heaps[0]!
-    const run = heap.take(most)
-    this.#length -= run.count
+    const range = heap.take(most)
+    this.#length -= range.count
     if (heap.rowCount === 0 && (this.#length > 0 || !heap.isSmall)) {
       this.#heaps.shift()
       this.#beginnings.shift()
     }
-    return run
+    return range
   }
 
   /** The last message. Undefined if the list is empty. */
-  get last(): MessageRun | undefined {
+  get last(): MessageRange | undefined {
     return this.#length === 0 ? undefined : this.#findLast().message
   }
 
   /** Takes the last message. The list must not be empty. */
-  takeLast(): MessageRun {
+  takeLast(): MessageRange {
     const { row, message } = this.#findLast()
     this.#remove(this.#heaps.length - 1, row, message)
     return message
   }
 
-  #findLast(): { readonly row: number; readonly message: MessageRun } {
+  #findLast(): { readonly row: number; readonly message: MessageRange } {
     const heap = this.#heaps.at(-1)!
     while (heap.rowCount > SCANNED_ROWS_MAX) {
       this.#heaps.splice(-1, 0, heap.splitOff(heap.rowCount >> 1))
@@ -99,13 +99,13 @@ export class SortedMessages {
     }
     let last = 0
     for (let row = 1; row < heap.rowCount; row++)
-      if (heap.comesBefore(last, heap.dueAt(row), heap.runAt(row))) last = row
-    const run = heap.runAt(last)
-    return { row: last, message: partOf(run, run.count - 1, 1) }
+      if (heap.comesBefore(last, heap.dueAt(row), heap.rangeAt(row))) last = row
+    const range = heap.rangeAt(last)
+    return { row: last, message: partOf(range, range.count - 1, 1) }
   }
 
   /** Finds the message if it has this due time. Without a due time the whole list is scanned. */
-  find(wanted: MessageRun, dueMs: number | undefined): Found | undefined {
+  find(wanted: MessageRange, dueMs: number | undefined): Found | undefined {
     const first = dueMs === undefined ? 0 : this.#indexOf(dueMs, wanted)
     // If the message is the first of its heap, it is in the heap after `first`. So search both heaps.
     const end = dueMs === undefined ? this.#heaps.length : Math.min(first + 2, this.#heaps.length)
@@ -113,31 +113,31 @@ export class SortedMessages {
       const heap = this.#heaps[slot]!
       const row = heap.rowOf(wanted)
       if (row < 0 || (dueMs !== undefined && heap.dueAt(row) !== dueMs)) continue
-      const run = messageIn(heap.runAt(row), wanted)!
-      return { run, remove: () => this.#remove(slot, row, run) }
+      const range = messageIn(heap.rangeAt(row), wanted)!
+      return { range, remove: () => this.#remove(slot, row, range) }
     }
     return undefined
   }
 
-  #remove(slot: number, row: number, message: MessageRun): void {
+  #remove(slot: number, row: number, message: MessageRange): void {
     const heap = this.#heaps[slot]!
-    const [dueMs, run] = [heap.dueAt(row), heap.runAt(row)]
+    const [dueMs, range] = [heap.dueAt(row), heap.rangeAt(row)]
     heap.removeRow(row)
-    this.#length -= run.count
+    this.#length -= range.count
     if (heap.rowCount === 0) {
       this.#heaps.splice(slot, 1)
       this.#beginnings.splice(Math.max(0, slot - 1), 1)
     } else if (slot > 0) this.#beginnings[slot - 1] = heap.dueAt(0)
-    for (const rest of runsAround(run, message)) this.push(dueMs, rest)
+    for (const rest of rangesAround(range, message)) this.push(dueMs, rest)
   }
 
   /**
-   * Returns the heaps in their order, but skips leading heaps in which `isPassed` is true for all runs. The list must
+   * Returns the heaps in their order, but skips leading heaps in which `isPassed` is true for all ranges. The list must
    * not change while the caller reads the heaps, so call it only on a capture.
    */
-  heapsFrom(isPassed: (run: MessageRun, dueMs: number) => boolean): readonly MessageHeap[] {
+  heapsFrom(isPassed: (range: MessageRange, dueMs: number) => boolean): readonly MessageHeap[] {
     const heaps = this.#heaps
-    const passed = partitionPoint(heaps.length, (i) => isPassed(heaps[i]!.runAt(0), heaps[i]!.dueAt(0)))
+    const passed = partitionPoint(heaps.length, (i) => isPassed(heaps[i]!.rangeAt(0), heaps[i]!.dueAt(0)))
     return heaps.slice(Math.max(0, passed - 1))
   }
 
@@ -170,33 +170,34 @@ export class SortedMessages {
     return copy
   }
 
-  /** Iterates over the runs with their due times, in no particular order. The list must not change meanwhile. */
-  *rows(): Generator<{ readonly run: MessageRun; readonly dueMs: number }> {
+  /** Iterates over the ranges with their due times, in no particular order. The list must not change meanwhile. */
+  *rows(): Generator<{ readonly range: MessageRange; readonly dueMs: number }> {
     for (const heap of this.#heaps) {
-      for (let row = 0; row < heap.rowCount; row++) yield { run: heap.runAt(row), dueMs: heap.dueAt(row) }
+      for (let row = 0; row < heap.rowCount; row++) yield { range: heap.rangeAt(row), dueMs: heap.dueAt(row) }
     }
   }
 
-  /** Returns the index of the last heap that begins before the run, or 0 if none does. */
-  #indexOf(dueMs: number, run: MessageRun): number {
+  /** Returns the index of the last heap that begins before the range, or 0 if none does. */
+  #indexOf(dueMs: number, range: MessageRange): number {
     const beginnings = this.#beginnings
     let low = 0
     let high = beginnings.length
     while (low < high) {
       const middle = (low + high) >> 1
       const beginningMs = beginnings[middle]!
-      const isBefore = beginningMs === dueMs ? this.#heaps[middle + 1]!.comesBefore(0, dueMs, run) : beginningMs < dueMs
+      const isBefore =
+        beginningMs === dueMs ? this.#heaps[middle + 1]!.comesBefore(0, dueMs, range) : beginningMs < dueMs
       if (isBefore) low = middle + 1
       else high = middle
     }
     return low
   }
 
-  /** Splits the full heap at this index, or appends a new heap. Returns the heap that the run belongs in. */
-  #ensureCapacity(slot: number, dueMs: number, run: MessageRun): MessageHeap {
+  /** Splits the full heap at this index, or appends a new heap. Returns the heap that the range belongs in. */
+  #ensureCapacity(slot: number, dueMs: number, range: MessageRange): MessageHeap {
     const full = this.#heaps[slot]!
     // Messages mostly arrive in sorted order. In that case, leave the last heap full and begin a new one.
-    if (slot === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
+    if (slot === this.#heaps.length - 1 && endsBefore(full, dueMs, range)) {
       const last = new MessageHeap()
       this.#heaps.push(last)
       this.#beginnings.push(dueMs)
@@ -205,12 +206,12 @@ export class SortedMessages {
     const front = full.splitOff(Math.floor(this.#heapRowsMax / 2))
     this.#heaps.splice(slot, 0, front)
     this.#beginnings.splice(slot, 0, full.dueAt(0))
-    return full.comesBefore(0, dueMs, run) ? full : front
+    return full.comesBefore(0, dueMs, range) ? full : front
   }
 }
 
-/** Whether all messages of the heap come before the run. */
-function endsBefore(heap: MessageHeap, dueMs: number, run: MessageRun): boolean {
-  for (let row = heap.rowCount - 1; row >= 0; row--) if (!heap.comesBefore(row, dueMs, run)) return false
+/** Whether all messages of the heap come before the range. */
+function endsBefore(heap: MessageHeap, dueMs: number, range: MessageRange): boolean {
+  for (let row = heap.rowCount - 1; row >= 0; row--) if (!heap.comesBefore(row, dueMs, range)) return false
   return true
 }

@@ -5,12 +5,12 @@
  */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { hasKey } from './keyed-messages.ts'
-import { type MessageRun, partOf } from './order-key.ts'
+import { type MessageRange, partOf } from './order-key.ts'
 import { ReadyLists } from './ready-lists.ts'
 
 export class SqsDeadLetters {
   /** The messages by the `copyId` that each had in its source queue. */
-  readonly bySourceId = new Map<string, MessageRun>()
+  readonly bySourceId = new Map<string, MessageRange>()
   /**
    * The dead letters that are still delivered in the order of their message keys, listed by source queue and reason.
    * Redrives and statistics read these lists.
@@ -21,14 +21,14 @@ export class SqsDeadLetters {
    * Adds the messages to the indexes (`change` is 1) when they become ready, and removes them (-1) when they stop being
    * ready.
    */
-  update(run: MessageRun, change: 1 | -1): void {
-    const metadata = run.metadata!
+  update(range: MessageRange, change: 1 | -1): void {
+    const metadata = range.metadata!
     const { id } = metadata.source!
     if (change < 0) this.bySourceId.delete(id)
-    else if (id !== '') this.bySourceId.set(id, run)
+    else if (id !== '') this.bySourceId.set(id, range)
     if (!metadata.isDead || !hasKey(metadata)) return
     const list = deadLetterKey(metadata)
-    if (change > 0) this.keyed.requeue(list, run)
-    else for (let i = 0; i < run.count; i++) this.keyed.find(list, partOf(run, i, 1))!.remove()
+    if (change > 0) this.keyed.requeue(list, range)
+    else for (let i = 0; i < range.count; i++) this.keyed.find(list, partOf(range, i, 1))!.remove()
   }
 }

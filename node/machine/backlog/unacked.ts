@@ -1,6 +1,6 @@
 /**
  * The unacked deliveries of one consumer, which the code calls *open*. They are stored in columns, and ordered by
- * delivery number. The numbers are consecutive, so settling a run of deliveries takes one search and a scan.
+ * delivery number. The numbers are consecutive, so settling a range of deliveries takes one search and a scan.
  *
  * A settled delivery leaves a hole. The hole goes away when all rows before it are gone too, or when the columns are
  * full and are compacted. So memory follows the number of unacked deliveries, even if the oldest one stays open for
@@ -11,7 +11,7 @@
  */
 import type { MessageMetadata } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import type { MessageRun } from './order-key.ts'
+import type { MessageRange } from './order-key.ts'
 
 const ROWS_MIN = 16
 /** Shared by all consumers without deliveries, since most consumers of a large cluster are idle. */
@@ -55,10 +55,10 @@ export class UnackedDeliveries {
    * Appends messages with consecutive delivery numbers, which must be above all earlier ones. A capture does not see
    * the new rows, since it ends before them. `startMs` is the time of delivery, or 0 if it is unknown.
    */
-  add(firstDelivery: number, run: MessageRun, attempt: number, deadlineMs: number, startMs = 0): void {
-    const { index, position, count } = run
+  add(firstDelivery: number, range: MessageRange, attempt: number, deadlineMs: number, startMs = 0): void {
+    const { index, position, count } = range
     if (this.#end + count > this.#deliveries.length) this.#ensureCapacity(count)
-    if (needsOptionalColumns(run)) this.#optional ??= new OptionalColumns(this.#deliveries.length)
+    if (needsOptionalColumns(range)) this.#optional ??= new OptionalColumns(this.#deliveries.length)
     const first = this.#end
     for (let i = 0; i < count; i++) {
       const row = first + i
@@ -69,7 +69,7 @@ export class UnackedDeliveries {
       this.#deadlines[row] = deadlineMs
       this.#starts[row] = startMs
     }
-    if (this.#optional !== undefined) for (let i = 0; i < count; i++) this.#optional.set(first + i, run, i)
+    if (this.#optional !== undefined) for (let i = 0; i < count; i++) this.#optional.set(first + i, range, i)
     this.#end = first + count
     this.#size += count
   }
@@ -94,7 +94,7 @@ export class UnackedDeliveries {
   }
 
   /** Whether the row holds an unacked delivery of the message at this position in the log. */
-  hasAt(row: number, { index, position }: Pick<MessageRun, 'index' | 'position'>): boolean {
+  hasAt(row: number, { index, position }: Pick<MessageRange, 'index' | 'position'>): boolean {
     return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
   }
 
@@ -110,7 +110,7 @@ export class UnackedDeliveries {
    * Returns the message in an open row, together with those of the next open rows if they follow it directly. Reads
    * rows before `endRow` only.
    */
-  runAt(row: number, endRow: number): MessageRun {
+  rangeAt(row: number, endRow: number): MessageRange {
     const index = this.#indexes[row]!
     const position = this.#positions[row]!
     const attempts = this.#attempts[row]!

@@ -10,14 +10,15 @@
 export const WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * Maximum work of one run of a resumable timer, since machine version 4, so that several timers make progress in each
+ * Maximum work of one range of a resumable timer, since machine version 4, so that several timers make progress in each
  * entry. Also the maximum number of receives that time out in one entry.
  */
 export const TIMER_RUN_MAX = 4096
 
 /**
- * Routing budget for the publishes of one entry. A run of messages with one topic costs one unit for each queue that it
- * reaches, and finding a route costs one unit for each node or binding visited. The last run may exceed the budget.
+ * Routing budget for the publishes of one entry. A range of messages with one topic costs one unit for each queue that
+ * it reaches, and finding a route costs one unit for each node or binding visited. The last range may exceed the
+ * budget.
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
@@ -27,10 +28,10 @@ export const ROUTING_PER_ENTRY_MAX = 1_048_576
  */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
 /**
- * The most runs without a readable message (Kafka transaction markers, aborted or deleted messages) that one Redis
+ * The most ranges without a readable message (Kafka transaction markers, aborted or deleted messages) that one Redis
  * operation skips while it scans a stream. The limit bounds the work of the operation.
  */
-export const SKIPPED_RUNS_MAX = 1_000
+export const SKIPPED_RANGES_MAX = 1_000
 /**
  * A queue that a Redis push has created stays this long after its last message has left, since the next push often
  * follows.
@@ -59,8 +60,8 @@ export const BLOCKED_NAMES_MAX = 100_000
 export const COMMITTED_ROUTING_COST = 32
 
 /**
- * Routing budget for the dead letters that one entry republishes, counted as for publishes. The last run may exceed the
- * budget, and later runs wait for the next entries.
+ * Routing budget for the dead letters that one entry republishes, counted as for publishes. The last range may exceed
+ * the budget, and later ranges wait for the next entries.
  */
 export const DEAD_LETTER_ROUTING_PER_ENTRY_MAX = 131_072
 
@@ -178,14 +179,14 @@ export const SINGLE_MESSAGE_WORK = 1024
  */
 export const AGE_CHECK_MS_MIN = 1_000
 
-/** The tail of a partition is sealed when it has this many runs, whatever their size. */
-export const TAIL_RUNS_MAX = 100_000
+/** The tail of a partition is sealed when it has this many ranges, whatever their size. */
+export const TAIL_RANGES_MAX = 100_000
 
 /**
- * Limits on the unsealed runs (the tails) of all streams together. The limits bound the memory, the checkpoints and the
- * log that streams need.
+ * Limits on the unsealed ranges (the tails) of all streams together. The limits bound the memory, the checkpoints and
+ * the log that streams need.
  */
-export const ALL_TAILS_RUNS_MAX = 500_000
+export const ALL_TAILS_RANGES_MAX = 500_000
 export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
 
 /**
@@ -198,13 +199,13 @@ export const GROUP_MESSAGES_MAX = 100_000
 export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 
 /**
- * A refill of a stream group stops after the run with which it reaches this many messages. That is enough for the
+ * A refill of a stream group stops after the range with which it reaches this many messages. That is enough for the
  * largest batch that one `receive` may ask for.
  */
 export const REFILL_MESSAGES = 1_000
 
 /**
- * The most runs that one refill may visit, and that all refills of one entry may visit. Matching a topic counts once
+ * The most ranges that one refill may visit, and that all refills of one entry may visit. Matching a topic counts once
  * for each pattern.
  */
 export const REFILL_WORK_MAX = 2_048
@@ -214,7 +215,7 @@ export const REFILL_WORK_PER_ENTRY_MAX = 16_384
 export const PARTITIONS_PER_WORK = 8
 
 /**
- * The most runs whose topics one entry may check to count the backlogs of stream groups. The work is counted as for
+ * The most ranges whose topics one entry may check to count the backlogs of stream groups. The work is counted as for
  * refills.
  */
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
@@ -228,20 +229,20 @@ export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
 export const UNMATCHED_SPANS_SHARED = 100_000
 
 /** The leader backfills a stream group that has ready messages until the group holds this many messages or bytes. */
-export const FEED_AHEAD_MESSAGES = 20_000
-export const FEED_AHEAD_BYTES = 8 * 1024 * 1024
+export const BACKFILL_AHEAD_MESSAGES = 20_000
+export const BACKFILL_AHEAD_BYTES = 8 * 1024 * 1024
 
 /**
  * A receive that has timed out waits this much longer each time that a backfill of its stream group is still under way.
  */
-export const FEED_WAIT_MS = 100
+export const BACKFILL_WAIT_MS = 100
 
 /**
  * A receive that waits beyond its timeout for a backfill of its stream group gives up when no backfill has taken effect
  * for this long, as on a full disk. A busy node may need seconds for a backfill, and the SDK's default deadline is 30
  * seconds after the timeout.
  */
-export const FEED_STALL_MS = 20_000
+export const BACKFILL_STALL_MS = 20_000
 
 /**
  * How long a Kafka group without members is kept. `OFFSETS_KEPT_MS` applies if the group has committed offsets, unless

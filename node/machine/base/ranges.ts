@@ -1,13 +1,13 @@
 /**
- * Sets of delivery numbers, as sorted runs [first, count] that do not overlap. They name the deliveries that a client
+ * Sets of delivery numbers, as sorted ranges [first, count] that do not overlap. They name the deliveries that a client
  * still holds when it reconnects.
  */
 import { partitionPoint } from './binary-search.ts'
 export type Range = readonly [first: number, count: number]
 export type Ranges = readonly Range[]
 
-/** Whether a value that a client sent is a run of delivery numbers. */
-export function isRun(value: unknown): value is Range {
+/** Whether a value that a client sent is a range of delivery numbers. */
+export function isRange(value: unknown): value is Range {
   return Array.isArray(value) && value.length === 2 && isWhole(value[0], 1) && isWhole(value[1], 0)
 }
 
@@ -15,10 +15,10 @@ function isWhole(value: unknown, min: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= min
 }
 
-/** Sorts and merges runs of positive integers. The runs may overlap, and may be empty. */
-export function normalizeRuns(runs: Ranges): Ranges {
+/** Sorts and merges ranges of positive integers. The ranges may overlap, and may be empty. */
+export function normalizeRanges(ranges: Ranges): Ranges {
   const joined: [number, number][] = []
-  for (const [first, count] of [...runs].sort((a, b) => a[0] - b[0])) {
+  for (const [first, count] of [...ranges].sort((a, b) => a[0] - b[0])) {
     const last = joined.at(-1)
     if (count === 0) continue
     if (last === undefined || first > last[0] + last[1]) joined.push([first, count])
@@ -28,7 +28,7 @@ export function normalizeRuns(runs: Ranges): Ranges {
 }
 
 /** Returns the numbers that are in both sets, which must be normalized. */
-export function intersectRuns(a: Ranges, b: Ranges): Ranges {
+export function intersectRanges(a: Ranges, b: Ranges): Ranges {
   const both: Range[] = []
   for (let i = 0, j = 0; i < a.length && j < b.length; ) {
     const endA = a[i]![0] + a[i]![1]
@@ -43,7 +43,7 @@ export function intersectRuns(a: Ranges, b: Ranges): Ranges {
 }
 
 /** Whether a normalized set has the number. */
-export function holdsRun(runs: Ranges, number: number): boolean {
-  const run = runs[partitionPoint(runs.length, (i) => runs[i]![0] + runs[i]![1] <= number)]
-  return run !== undefined && run[0] <= number
+export function holdsRange(ranges: Ranges, number: number): boolean {
+  const range = ranges[partitionPoint(ranges.length, (i) => ranges[i]![0] + ranges[i]![1] <= number)]
+  return range !== undefined && range[0] <= number
 }

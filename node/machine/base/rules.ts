@@ -89,9 +89,10 @@ const firstVersions = {
   /** When the commands of an entry exhaust their work budget, later ones are not applied and must be sent again. */
   boundsCommandWork: 5,
   /**
-   * Published messages that are stored as separate runs, because of their sizes or headers, each count as routing work.
+   * Published messages that are stored as separate ranges, because of their sizes or headers, each count as routing
+   * work.
    */
-  countsSplitRuns: 5,
+  countsSplitRanges: 5,
   /**
    * A client may report which deliveries its handlers have started. Only these count as failed when they time out, and
    * the consumer is suspended until its client is ready again.
@@ -217,7 +218,7 @@ const firstVersions = {
    * An SQS receive from a standard queue (without `batchesKeys`) may get a message while another one with the same key
    * is in flight, unless the queue has `perKey` or `singleActive`.
    */
-  takesIgnoreKeyOrder: 6,
+  receivesIgnoreKeyOrder: 6,
   /** An SQS receive with `batchesKeys` may get a message again while later ones of its key are in flight. */
   retriesWithinBatches: 6,
   /**

@@ -1,5 +1,5 @@
 /**
- * A segment: a file with consecutive runs of one partition. The machine never reads one. It computes the size of each
+ * A segment: a file with consecutive ranges of one partition. The machine never reads one. It computes the size of each
  * record, so all nodes write the same pages, and any node can give any page. node/streams/ has the layout.
  */
 
@@ -34,12 +34,12 @@ export interface StreamSegment {
   readonly pages: number
   /** The size of its messages. */
   readonly bytes: number
-  /** When its first and its last run were stored, in machine time and by the wall clock. */
+  /** When its first and its last range were stored, in machine time and by the wall clock. */
   readonly firstMs: number
   readonly lastMs: number
   readonly firstWallMs: number
   readonly lastWallMs: number
-  /** The `timestampMs` of its last run. */
+  /** The `timestampMs` of its last range. */
   readonly timestampMs: number
 }
 

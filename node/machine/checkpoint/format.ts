@@ -93,8 +93,8 @@ export const Section = {
   partitions: 76,
   retentionGrace: 192,
   segments: 79,
-  streamRuns: 77,
-  delayedStreamRuns: 78,
+  streamRanges: 77,
+  delayedStreamRanges: 78,
   groups: 80,
   groupOffsets: 81,
   removedUnread: 190,
@@ -109,7 +109,7 @@ export const Section = {
   /** Streams that are compacted or have the settings of an adapter. */
   streamConfigs: 110,
   compactedPartitions: 111,
-  latestMessages: 84,
+  compactedMessages: 84,
   /** The offsets of open and aborted transactions. */
   transactionSpans: 112,
   producerTimers: 113,
@@ -118,7 +118,7 @@ export const Section = {
   transactionPartitions: 116,
   transactionGroups: 117,
   transactionOffsets: 118,
-  transactionRuns: 119,
+  transactionRanges: 119,
   endpoints: 120,
   /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,

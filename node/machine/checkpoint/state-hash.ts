@@ -104,10 +104,10 @@ function hashConsumer(hash: Hash, consumer: Consumer): void {
   const { open, held } = consumer
   hash.numbers(consumer.id, consumer.session.id, consumer.queue.id, consumer.prefetch, consumer.visibilityTimeoutMs)
   hash.numbers(consumer.nextDelivery, Number(consumer.ended), open.size, held?.length ?? -1)
-  for (const run of held ?? []) hash.numbers(...run)
+  for (const range of held ?? []) hash.numbers(...range)
   for (let row = open.startRow; row < open.endRow; row++) {
     if (!open.isOpen(row)) continue
-    const { index, position, attempts } = open.runAt(row, row + 1)
+    const { index, position, attempts } = open.rangeAt(row, row + 1)
     hash.numbers(open.deliveryAt(row), index, position, attempts, open.deadlineAt(row))
   }
   hashTimer(hash, consumer.visibility)

@@ -14,9 +14,9 @@ import type { Restoration } from './restore.ts'
 import { type Sections, table } from './table.ts'
 
 /** The order of these lists is part of the format. */
-const PATTERN_RIGHTS = Object.keys(patternPermissions) as readonly PatternRight[]
-const PLAIN_RIGHTS = Object.keys(plainPermissions) as readonly PlainRight[]
-/** A permission is stored as its index in `PATTERN_RIGHTS`. This number is added for a denied pattern. */
+const PATTERN_PERMISSIONS = Object.keys(patternPermissions) as readonly PatternRight[]
+const PLAIN_PERMISSIONS = Object.keys(plainPermissions) as readonly PlainRight[]
+/** A permission is stored as its index in `PATTERN_PERMISSIONS`. This number is added for a denied pattern. */
 const DENIED = 64
 
 const userByRow = byRow('user', ({ users }) => users)
@@ -26,14 +26,14 @@ export const userSections = {
     columns: {
       name: text,
       password: text,
-      ...allOf(PLAIN_RIGHTS, flag),
+      ...allOf(PLAIN_PERMISSIONS, flag),
       ...allOf(QUOTAS, since(5, optional(real, NEVER), undefined)),
     },
     rows: ({ state }) =>
       map(state.users, ({ name, password, rights, quotas }) => ({
         name,
         password,
-        ...recordOf(PLAIN_RIGHTS, (right) => rights[right] === true),
+        ...recordOf(PLAIN_PERMISSIONS, (right) => rights[right] === true),
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
     restore(row, { state, users }) {
@@ -44,7 +44,11 @@ export const userSections = {
         QUOTAS.filter((quota) => row[quota] !== undefined),
         (quota) => row[quota]!,
       )
-      users.push({ user, rights: Object.fromEntries(PLAIN_RIGHTS.map((right) => [right, row[right]])), denied: {} })
+      users.push({
+        user,
+        rights: Object.fromEntries(PLAIN_PERMISSIONS.map((right) => [right, row[right]])),
+        denied: {},
+      })
     },
   }),
   userTokens: table({
@@ -65,14 +69,14 @@ export const userSections = {
     columns: { pattern: text, user: userByRow, permission: integer },
     rows: ({ state }) =>
       flatMap(state.users, ({ rights, denied }, user) =>
-        PATTERN_RIGHTS.flatMap((right, index) => [
+        PATTERN_PERMISSIONS.flatMap((right, index) => [
           ...(rights[right] ?? []).map((pattern) => ({ pattern, user, permission: index })),
           ...(denied[right] ?? []).map((pattern) => ({ pattern, user, permission: index + DENIED })),
         ]),
       ),
     restore({ pattern, user, permission }) {
       const [patterns, index] = permission < DENIED ? [user.rights, permission] : [user.denied, permission - DENIED]
-      const right = present(PATTERN_RIGHTS[index], 'permission')
+      const right = present(PATTERN_PERMISSIONS[index], 'permission')
       patterns[right] ??= []
       patterns[right].push(pattern)
     },

@@ -13,7 +13,7 @@ export class Capacity {
   /** Copies that the transaction adds to each queue, less those that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
-  #delayedRuns = 0
+  #delayedRanges = 0
   /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
@@ -23,7 +23,7 @@ export class Capacity {
   }
 
   /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
-  take({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
+  reserve({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
     const { state } = this.#step
     if (!joinsLater && mayReject(state, queues)) {
       const full = findFull(this.#step, queues, bytes, this.#ahead)
@@ -38,16 +38,16 @@ export class Capacity {
       const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
       this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
     }
-    if (joinsLater) this.#delayedRuns += streams?.length ?? 0
-    if (state.streamTotals.delayedRuns + this.#delayedRuns > limits.delayedBatchesMax) return tooManyDelayed
+    if (joinsLater) this.#delayedRanges += streams?.length ?? 0
+    if (state.streamTotals.delayedRanges + this.#delayedRanges > limits.delayedBatchesMax) return tooManyDelayed
     const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }
 
   /** Like `take`, for a message to a queue that does not exist yet. */
-  takeInNewQueue(): Rejection | undefined {
+  reserveInNewQueue(): Rejection | undefined {
     this.#allCopies++
-    return this.take({ queues: [], cost: 0 }, 0, false)
+    return this.reserve({ queues: [], cost: 0 }, 0, false)
   }
 
   /** Makes room for as many ready messages as the transaction removes. Call it before any `take`, and once for each queue. */

@@ -1,7 +1,7 @@
 /** Commands that start and end consumers, including receives. */
 
 import { limits } from '../../../wire/limits.ts'
-import { isRun, normalizeRuns, type Ranges } from '../base/ranges.ts'
+import { isRange, normalizeRanges, type Ranges } from '../base/ranges.ts'
 import { limitOf } from '../base/rules.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { type ConsumerOptions, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
@@ -133,12 +133,12 @@ export function cancel(context: ApplyContext, session: Session, fields: Fields):
     return { code: 'NotFound', message: 'the session has no such consumer' }
   }
   if (context.state.rules.hasConsumerOptions && fields.keeps === true) retireConsumer(context.state, consumer)
-  else endConsumer(context.state, consumer, { handedOver: readRuns(fields.touched) })
+  else endConsumer(context.state, consumer, { handedOver: readRanges(fields.touched) })
   return undefined
 }
 
-/** Returns undefined for anything that is not a list of runs [first, count]. */
-function readRuns(value: Value): Ranges | undefined {
-  if (!Array.isArray(value) || !value.every(isRun)) return undefined
-  return normalizeRuns(value)
+/** Returns undefined for anything that is not a list of ranges [first, count]. */
+function readRanges(value: Value): Ranges | undefined {
+  if (!Array.isArray(value) || !value.every(isRange)) return undefined
+  return normalizeRanges(value)
 }

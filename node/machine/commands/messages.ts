@@ -58,15 +58,15 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   const user = session.user === '' ? '' : redriveUser(state, session, { queue: queue.name, to: name })
   const result = { count: 0, full: 0, orphaned: 0 }
   const rejection = forEachNamed(state, queue, messages, user, (each) => {
-    const { metadata } = each.run
+    const { metadata } = each.range
     if (each.is !== 'ready' || !metadata?.isDead || queue.backlog.expiresMsOf(metadata) <= state.timeMs) return
     const origin = metadata.deaths[0]!.queue
-    const target = to ?? state.queues.get(origin) ?? recreateList(context, each.run, user)
+    const target = to ?? state.queues.get(origin) ?? recreateList(context, each.range, user)
     if (target === undefined || target === queue) result.orphaned++
     else if (capacityOf(state, target, withEstimatedSize(queue, metadata)!.bytes) <= 0) result.full++
     else {
       each.remove()
-      transfer(context, { queue, isMove: false, at: origin }, target, each.run)
+      transfer(context, { queue, isMove: false, at: origin }, target, each.range)
       watchRemoval(state, queue)
       result.count++
     }
@@ -115,7 +115,7 @@ function forEachNamed(
 
 function isBarred(state: State, user: string, message: Located | undefined): boolean {
   if (message === undefined) return false
-  const record = message.run.metadata?.isDead ? message.run.metadata.deaths[0] : undefined
+  const record = message.range.metadata?.isDead ? message.range.metadata.deaths[0] : undefined
   return record === undefined || !mayHaveDeadLettersOf(state, user, record.queue, record.owner)
 }
 

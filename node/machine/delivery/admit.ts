@@ -5,7 +5,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
 import { type MessageMetadata, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isStored, type Recipients } from '../routing/streams.ts'
@@ -17,7 +17,7 @@ import { type Queue, queuedCopies, type Route, type State } from '../state/state
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
-import { countsBytes, findFull, runsBySize } from './overflow.ts'
+import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'
 
@@ -73,8 +73,9 @@ export function rejectionWhenFull(state: State, { queues, streams }: Recipients)
 }
 
 /**
- * Stores a run of messages in all its queues and streams in the same entry, so either all of them get it, or none. The
- * messages must have the same key and the same priority. Returns the number of stored runs, summed over all recipients.
+ * Stores a range of messages in all its queues and streams in the same entry, so either all of them get it, or none.
+ * The messages must have the same key and the same priority. Returns the number of stored ranges, summed over all
+ * recipients.
  */
 export function store(
   context: ApplyContext,
@@ -88,42 +89,42 @@ export function store(
   const { queues, streams } = recipients
   countPublished(state, queues, count, isStored(recipients))
   keepListsForSender(state, queues)
-  const plain = publishedRun(context, published, first, count)
+  const plain = publishedRange(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
-  let plainBySize: readonly MessageRun[] | undefined
-  let runs =
+  let plainBySize: readonly MessageRange[] | undefined
+  let ranges =
     streams === undefined
       ? 0
       : storeInStreams(context, streams, published, first, count, dueOf(state, attributes), attributes)
-  const storeAll = (queue: Queue, all: Iterable<MessageRun>) => {
-    for (const run of all) {
-      storeRun(context, queue, run, attributes)
-      runs++
+  const storeAll = (queue: Queue, all: Iterable<MessageRange>) => {
+    for (const range of all) {
+      storeRange(context, queue, range, attributes)
+      ranges++
     }
   }
   for (const queue of queues) {
     const stored = storedDestinationOf(state, queue)
     const isSized = countsBytes(state, queue)
     if (queue.settings.maxPriority === undefined && stored === 'nothing') {
-      if (isSized) plainBySize ??= [...runsBySize(published, first, plain)]
+      if (isSized) plainBySize ??= [...rangesBySize(published, first, plain)]
       storeAll(queue, isSized ? plainBySize! : [plain])
       continue
     }
     known[stored] ??= partsOf(published, first, count, stored)
     for (const part of known[stored]) {
       const position = plain.position + part.first - first
-      const run = { ...plain, position, count: part.count, metadata: metadataIn(state, queue, published, part) }
-      storeAll(queue, isSized ? runsBySize(published, part.first, run) : [run])
+      const range = { ...plain, position, count: part.count, metadata: metadataIn(state, queue, published, part) }
+      storeAll(queue, isSized ? rangesBySize(published, part.first, range) : [range])
     }
   }
   if (queues.length > 0 && !countsBytes(state, queues[0]!)) countSizes(state, queues, published, first, count)
-  return runs
+  return ranges
 }
 
 /**
- * The most messages that one call of `store` may get. If each message may become a separate run, the remaining routing
- * budget limits the number. So does the capacity of streams for delayed messages. That capacity assumes a run for each
- * message, so the remaining messages may still fit afterwards.
+ * The most messages that one call of `store` may get. If each message may become a separate range, the remaining
+ * routing budget limits the number. So does the capacity of streams for delayed messages. That capacity assumes a range
+ * for each message, so the remaining messages may still fit afterwards.
  */
 export function storeMax(
   context: ApplyContext,
@@ -133,7 +134,7 @@ export function storeMax(
   const { state } = context
   const isLimited = streams !== undefined && isLater(state, attributes)
   const most = (isLimited && capacityInStreams(state, streams)) || limits.frameMessagesMax
-  if (!state.rules.countsSplitRuns || queues.length === 0) return most
+  if (!state.rules.countsSplitRanges || queues.length === 0) return most
   const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
   return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
 }
@@ -149,7 +150,7 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
-  // Only headers differ between the messages of a run. If they are not stored, one part is enough.
+  // Only headers differ between the messages of a range. If they are not stored, one part is enough.
   if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
@@ -163,7 +164,7 @@ function partsOf(published: PublishFrame, first: number, count: number, stored: 
 
 /**
  * Whether messages with these attributes need no processing for each queue. On this fast path, `append` adds them to
- * the queues, and `finishAppend` then does the bookkeeping once that `store` does for each run.
+ * the queues, and `finishAppend` then does the bookkeeping once that `store` does for each range.
  */
 export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
   if (attributes?.ttlMs !== undefined || isLater(state, attributes)) return false
@@ -182,8 +183,8 @@ export function append(
   first: number,
   count: number,
 ): void {
-  const run = publishedRun(context, published, first, count)
-  for (const queue of queues) queue.backlog.append(run)
+  const range = publishedRange(context, published, first, count)
+  for (const queue of queues) queue.backlog.append(range)
 }
 
 export function finishAppend(
@@ -210,13 +211,13 @@ function countPublished(
   totals.routedCopies += count * queues.length
 }
 
-/** Returns a run for messages of the frame with the same key and priority, in the form that most queues store. */
-function publishedRun(
+/** Returns a range for messages of the frame with the same key and priority, in the form that most queues store. */
+function publishedRange(
   { state, index, frame }: ApplyContext,
   published: PublishFrame,
   first: number,
   count: number,
-): MessageRun {
+): MessageRange {
   const metadata = published.isOrdered
     ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
     : undefined
@@ -269,9 +270,9 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
     metadataIn(state, queue, published, part!),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
-  const run = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
+  const range = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   context.refused ??= []
-  context.refused.push({ queue, run: { ...run, metadata } })
+  context.refused.push({ queue, range: { ...range, metadata } })
   if (!state.rules.ordersRefusedPublishes) deadLetterRefused(context)
 }
 
@@ -282,7 +283,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
 export function deadLetterRefused(context: ApplyContext): void {
   const { refused = [] } = context
   context.refused = undefined
-  for (const { queue, run } of refused) makeDeadLetters(context, queue, run, 'length', undefined)
+  for (const { queue, range } of refused) makeDeadLetters(context, queue, range, 'length', undefined)
 }
 
 /** Whether the messages are delayed or scheduled. */
@@ -299,14 +300,14 @@ function dueOf(state: State, attributes: CommonAttributes | undefined): DueTime 
     : { clock: 'wall', atMs: deliverAtMs }
 }
 
-function storeRun(
+function storeRange(
   context: ApplyContext,
   queue: Queue,
-  run: MessageRun,
+  range: MessageRange,
   attributes: CommonAttributes | undefined,
 ): void {
   const { ttlMs, delayMs, deliverAtMs } = attributes ?? {}
-  if (!isLater(context.state, attributes)) enqueue(context, queue, run, ttlMs)
-  else if (deliverAtMs === undefined) postpone(context.state, queue, run, delayMs!, ttlMs)
-  else schedule(context.state, queue, run, deliverAtMs, ttlMs)
+  if (!isLater(context.state, attributes)) enqueue(context, queue, range, ttlMs)
+  else if (deliverAtMs === undefined) postpone(context.state, queue, range, delayMs!, ttlMs)
+  else schedule(context.state, queue, range, deliverAtMs, ttlMs)
 }

@@ -46,16 +46,25 @@ export function putCompacted(
   value?: Value,
 ): void {
   const { streamTotals, timeMs, wallMs } = context.state
-  const latest = partition.latest!
+  const compacted = partition.compacted!
   const offset = partition.takeOffset()
-  streamTotals.countCompacted(stream, latest, -1)
-  if (value !== undefined) latest.add({ offset, key, ...value, timeMs, wallMs })
+  streamTotals.countCompacted(stream, compacted, -1)
+  if (value !== undefined) compacted.add({ offset, key, ...value, timeMs, wallMs })
   // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
-  else if (latest.get(key) !== undefined) {
+  else if (compacted.get(key) !== undefined) {
     const location = { index: 0, position: 0, bytes: 0 }
-    latest.add({ offset, key, ...location, isTombstone: true, timeMs, wallMs, timestampMs: wallMs, expiresMs: NEVER })
+    compacted.add({
+      offset,
+      key,
+      ...location,
+      isTombstone: true,
+      timeMs,
+      wallMs,
+      timestampMs: wallMs,
+      expiresMs: NEVER,
+    })
   }
-  streamTotals.countCompacted(stream, latest, 1)
+  streamTotals.countCompacted(stream, compacted, 1)
   // Charge the extra work to the routing budget. The caller has already charged the new row.
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
@@ -69,7 +78,7 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
   const most = WRITE_WORK_MAX
   let done = 0
   while (done < most && step(state, stream, partition)) done++
-  state.timers.setNoLater(stream.ageCheck, done === most ? state.timeMs : dueMsOf(state, stream, partition.latest!))
+  state.timers.setNoLater(stream.ageCheck, done === most ? state.timeMs : dueMsOf(state, stream, partition.compacted!))
   context.markChanged(stream)
   return done
 }
@@ -83,13 +92,13 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
   const { timers, timeMs } = state
   let [done, dueMs] = [0, NEVER]
   for (const partition of stream.partitions) {
-    const latest = partition.latest!
+    const compacted = partition.compacted!
     for (; done < most; done++) {
-      const { first: expiring } = latest.expiring
+      const { first: expiring } = compacted.expiring
       if (expiring !== undefined && expiring.expiresMs <= timeMs) putCompacted(context, stream, partition, expiring.key)
       else if (!step(state, stream, partition, timeMs)) break
     }
-    dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, latest))
+    dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, compacted))
   }
   if (dueMs === NEVER) timers.stop(stream.ageCheck)
   else timers.set(stream.ageCheck, dueMs)
@@ -100,8 +109,8 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
  * Returns when the partition's timer must fire next. A value expires on time. Old rows are dropped in batches, because
  * in an idle cluster each firing costs a log entry.
  */
-export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: CompactedMessages): number {
-  const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = latest
+export function dueMsOf({ timeMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
+  const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = compacted
   const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
   const tombstoneMs = (oldestTombstone?.timeMs ?? NEVER) + TOMBSTONE_KEPT_MS
   const oldMs = rows.first === oldestPending ? NEVER : rows.first!.timeMs + retention.ageMs
@@ -114,56 +123,58 @@ export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: Compac
  * false if there is nothing to do. Rows are dropped for their age only if `nowMs` is given.
  */
 function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
-  const latest = partition.latest!
-  const { oldestPending: pending } = latest
+  const compacted = partition.compacted!
+  const { oldestPending: pending } = compacted
   const isStable = pending !== undefined && pending.offset < partition.stable
-  const row = isStable ? undefined : (removedRow(stream, latest, nowMs) ?? needlessRow(state, stream, latest, nowMs))
+  const row = isStable
+    ? undefined
+    : (removedRow(stream, compacted, nowMs) ?? needlessRow(state, stream, compacted, nowMs))
   if (!isStable && row === undefined) return false
-  state.streamTotals.countCompacted(stream, latest, -1)
+  state.streamTotals.countCompacted(stream, compacted, -1)
   state.streamTotals.count(partition, -1)
-  if (row !== undefined) latest.drop(row)
+  if (row !== undefined) compacted.drop(row)
   else {
-    latest.settle(partition.isAborted(pending!.offset))
+    compacted.settle(partition.isAborted(pending!.offset))
     partition.forgetAborted(pending!.offset + 1)
   }
   state.streamTotals.count(partition, 1)
-  state.streamTotals.countCompacted(stream, latest, 1)
+  state.streamTotals.countCompacted(stream, compacted, 1)
   return true
 }
 
 /** Returns the oldest row if retention or a command removes it. Advances `first` past a row that retention removes. */
-function removedRow({ retention }: Stream, latest: CompactedMessages, nowMs: number): CompactedRow | undefined {
-  const { first: row } = latest.rows
-  if (row === undefined || row === latest.oldestPending) return undefined
-  const isRemoved = row.timeMs + retention.ageMs <= nowMs || latest.bytes - row.bytes >= retention.bytes
-  if (isRemoved) latest.first = Math.max(latest.first, row.offset + 1)
-  return row.offset < latest.first ? row : undefined
+function removedRow({ retention }: Stream, compacted: CompactedMessages, nowMs: number): CompactedRow | undefined {
+  const { first: row } = compacted.rows
+  if (row === undefined || row === compacted.oldestPending) return undefined
+  const isRemoved = row.timeMs + retention.ageMs <= nowMs || compacted.bytes - row.bytes >= retention.bytes
+  if (isRemoved) compacted.first = Math.max(compacted.first, row.offset + 1)
+  return row.offset < compacted.first ? row : undefined
 }
 
 /** Returns a replaced message or a tombstone that can be dropped, because it is old or the limits need the space. */
 function needlessRow(
   { streamTotals }: State,
   stream: Stream,
-  latest: CompactedMessages,
+  compacted: CompactedMessages,
   nowMs: number,
 ): CompactedRow | undefined {
-  const { oldestReplaced: replaced, oldestTombstone: tombstone } = latest
+  const { oldestReplaced: replaced, oldestTombstone: tombstone } = compacted
   const { compactedRows, compactedBytes, compactedReplaced } = streamTotals
   const hasTooManyKeys =
     stream.kind === 'compacted'
       ? compactedRows - compactedReplaced > limits.compactedKeysMax
-      : exceedsKeys(stream, latest, 0)
+      : exceedsKeys(stream, compacted, 0)
   const isTooLarge =
-    stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : latest.bytes > stream.maxBytes
+    stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : compacted.bytes > stream.maxBytes
   if (replaced !== undefined) {
     const hasTooMany =
-      stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && latest.replaced > REPLACED_KEPT_MIN
+      stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && compacted.replaced > REPLACED_KEPT_MIN
     if (hasTooManyKeys || isTooLarge || hasTooMany || replaced.replacedMs + REPLACED_KEPT_MS <= nowMs) return replaced
   }
   // A tombstone is dropped only after the rows that it replaced, which are gone at this point.
   if (tombstone === undefined) return undefined
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
-  const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, latest, TOMBSTONES_EXTRA)
+  const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, compacted, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
 }
 

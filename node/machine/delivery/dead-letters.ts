@@ -13,7 +13,7 @@ import {
   withDeadLetterRecord,
   withTransfer,
 } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import {
   deadLetterDestination,
   deadLetterRoute,
@@ -82,7 +82,7 @@ export function canKeepDeadLetters({ durable, owner }: Queue): boolean {
 export function makeDeadLetters(
   context: ApplyContext,
   queue: Queue,
-  run: MessageRun,
+  range: MessageRange,
   reason: DeathReason,
   error: ErrorLocation | undefined,
   source?: MessageMetadata['source'],
@@ -91,12 +91,12 @@ export function makeDeadLetters(
   const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   if (route !== undefined && 'drop' in route) return
-  const to = route && deadLetterDestination(state, queue, route, run.metadata)
-  const origin = state.rules.tracksTransfers && run.metadata?.isDead ? run.metadata.deaths[0]!.queue : undefined
+  const to = route && deadLetterDestination(state, queue, route, range.metadata)
+  const origin = state.rules.tracksTransfers && range.metadata?.isDead ? range.metadata.deaths[0]!.queue : undefined
   const record = sharedRecord(context, {
     queue: queue.name,
     reason,
-    attempts: run.attempts,
+    attempts: range.attempts,
     wallMs: state.wallMs,
     count: 1,
     ...(error && { error }),
@@ -105,22 +105,22 @@ export function makeDeadLetters(
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
     ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
-  const died = withDeadLetterRecord(withEstimatedSize(queue, run.metadata), record, source)
-  const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.metadata, reason)) : died
+  const died = withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source)
+  const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(range.metadata, reason)) : died
   const fallback = defaultQueue(state)
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
-    defer(context, queue, fallback, run, metadata)
+    defer(context, queue, fallback, range, metadata)
   else {
     const named = route === undefined ? deadLetterQueue(state, queue, reason) : fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
     if (targets.queues.length + targets.streams.length === 0) return
-    state.totals.joined += run.count * targets.queues.length
-    enqueueDead(context, queue, targets, run, metadata)
+    state.totals.joined += range.count * targets.queues.length
+    enqueueDead(context, queue, targets, range, metadata)
   }
-  queue.deadLettered += run.count
+  queue.deadLettered += range.count
   context.deaths ??= new Map()
-  context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + run.count)
+  context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + range.count)
 }
 
 /**
@@ -154,10 +154,10 @@ function enqueueDead(
   context: ApplyContext,
   from: Queue,
   { queues, streams }: Targets,
-  run: MessageRun,
+  range: MessageRange,
   died: MessageMetadata,
 ): void {
-  const { index, position, count } = run
+  const { index, position, count } = range
   const { transfer, deaths } = died
   const dead =
     transfer === undefined
@@ -178,21 +178,21 @@ function enqueueDead(
  * Holds dead letters until the leader copies them into the streams. All streams together may have as many waiting as
  * one queue holds; further ones go to the default dead-letter queue.
  */
-function holdForStreams(context: ApplyContext, streams: readonly Stream[], run: MessageRun): void {
+function holdForStreams(context: ApplyContext, streams: readonly Stream[], range: MessageRange): void {
   const waiting = context.state.streamDeadLetters
-  if (waiting.count + run.count * streams.length > limits.queueMessagesMax) return keepInDefaultQueue(context, run)
+  if (waiting.count + range.count * streams.length > limits.queueMessagesMax) return keepInDefaultQueue(context, range)
   for (const stream of streams) {
     if (waiting.of(stream.id) === undefined) context.effects.push({ type: 'feedable', queue: stream.id })
-    waiting.add(stream, run)
+    waiting.add(stream, range)
   }
 }
 
 /** Enqueues dead letters that a stream cannot take in the default dead-letter queue. */
-export function keepInDefaultQueue(context: ApplyContext, run: MessageRun): void {
+export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): void {
   const fallback = defaultQueue(context.state)
   if (fallback === undefined) return
-  context.state.totals.joined += run.count
-  enqueue(context, fallback, { ...run, ...context.nextOrderKey(run.count) })
+  context.state.totals.joined += range.count
+  enqueue(context, fallback, { ...range, ...context.nextOrderKey(range.count) })
 }
 
 /** Whether the entry's routing budget for dead letters is used up, or earlier ones still wait to be routed. */
@@ -208,7 +208,7 @@ function defer(
   context: ApplyContext,
   from: Queue,
   fallback: Queue,
-  { index, position, count }: MessageRun,
+  { index, position, count }: MessageRange,
   died: MessageMetadata,
 ): void {
   const { state } = context
@@ -225,21 +225,21 @@ function defer(
  * Routes dead letters that have waited because an earlier entry had used up its routing budget. One copy of each is
  * already counted in the totals (`defer`).
  */
-export function routeDeferred(context: ApplyContext, fallback: Queue, run: MessageRun): void {
+export function routeDeferred(context: ApplyContext, fallback: Queue, range: MessageRange): void {
   const { totals } = context.state
-  const targets = routedTargets(context, run.metadata!)
-  if (targets.queues.length > 0) totals.joined += run.count * (targets.queues.length - 1)
-  else if (targets.streams.length > 0) totals.moved += run.count
-  else totals.dropped += run.count
-  enqueueDead(context, fallback, targets, run, run.metadata!)
+  const targets = routedTargets(context, range.metadata!)
+  if (targets.queues.length > 0) totals.joined += range.count * (targets.queues.length - 1)
+  else if (targets.streams.length > 0) totals.moved += range.count
+  else totals.dropped += range.count
+  enqueueDead(context, fallback, targets, range, range.metadata!)
 }
 
 /** Dead-letters or deletes expired messages, which must not be in flight. Returns their number. */
-export function expire(context: ApplyContext, queue: Queue, run: MessageRun): number {
-  queue.settled += run.count
-  context.state.totals.died += run.count
-  if (!settingOf(context.state, queue, 'deleteExpired')) makeDeadLetters(context, queue, run, 'expired', undefined)
-  return run.count
+export function expire(context: ApplyContext, queue: Queue, range: MessageRange): number {
+  queue.settled += range.count
+  context.state.totals.died += range.count
+  if (!settingOf(context.state, queue, 'deleteExpired')) makeDeadLetters(context, queue, range, 'expired', undefined)
+  return range.count
 }
 
 /** Returns the previous record if it is equal, so that messages that are dead-lettered together share one object. */

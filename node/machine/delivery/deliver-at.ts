@@ -4,7 +4,7 @@
  */
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
-import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
@@ -23,8 +23,14 @@ export function scheduleRejection(
 }
 
 /** Holds the messages until the wall clock reaches `atMs`. Their TTL counts from then. */
-export function schedule(state: State, queue: Queue, run: MessageRun, atMs: number, ttlMs: number | undefined): void {
-  queue.backlog.schedule(withMetadata(run, pendingMetadata(run.metadata, ttlMs)), atMs)
+export function schedule(
+  state: State,
+  queue: Queue,
+  range: MessageRange,
+  atMs: number,
+  ttlMs: number | undefined,
+): void {
+  queue.backlog.schedule(withMetadata(range, pendingMetadata(range.metadata, ttlMs)), atMs)
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }
 
@@ -34,9 +40,9 @@ export function enqueueScheduled(context: ApplyContext, queue: Queue, most: numb
   const { backlog } = queue
   let enqueued = 0
   while (enqueued < most && backlog.scheduledMs <= clockMs) {
-    const run = backlog.takeScheduled(most - enqueued)
-    enqueueDelayed(context, queue, run)
-    enqueued += run.count
+    const range = backlog.takeScheduled(most - enqueued)
+    enqueueDelayed(context, queue, range)
+    enqueued += range.count
   }
   if (backlog.scheduledMs === Number.POSITIVE_INFINITY) clockTimers.stop(queue.schedule)
   else clockTimers.set(queue.schedule, backlog.scheduledMs)

@@ -9,7 +9,7 @@ import type { ReceivedRow } from '../../../wire/model/detached.ts'
 import { handleOf } from '../backlog/backlog.ts'
 import { hasKey } from '../backlog/keyed-messages.ts'
 import type { DeadLetterRecord, DeadLetterSource, MessageMetadata } from '../backlog/message-metadata.ts'
-import { enqueuedAt, type MessageRun, numberOf } from '../backlog/order-key.ts'
+import { enqueuedAt, type MessageRange, numberOf } from '../backlog/order-key.ts'
 import {
   INDEXED_DEAD_LETTERS_MAX,
   INDEXED_RECEIVE_MAX,
@@ -26,7 +26,7 @@ export function detach(state: State, consumer: Consumer): void {
   consumer.session = state.detached
   state.detached.consumers.set(id, consumer)
   state.detached.open += open.size
-  for (let row = open.startRow; row < open.endRow; row++) indexDelivery(consumer, open.runAt(row, row + 1))
+  for (let row = open.startRow; row < open.endRow; row++) indexDelivery(consumer, open.rangeAt(row, row + 1))
   if (consumer.requestId === '') return
   const previous = state.receivesByRequest.get(requestKey(consumer.queue, consumer.requestId))
   if (previous !== undefined) forgetRequest(state, previous)
@@ -37,23 +37,23 @@ export function detach(state: State, consumer: Consumer): void {
  * Returns an id that identifies a message in its queue. The position in the log would not do, since a queue may have
  * several copies of one message.
  */
-export function copyId({ id }: Queue, run: MessageRun): string {
-  return `${id} ${enqueuedAt(run)} ${numberOf(run)}`
+export function copyId({ id }: Queue, range: MessageRange): string {
+  return `${id} ${enqueuedAt(range)} ${numberOf(range)}`
 }
 
 /**
  * Updates the indexes of in-flight messages. Call it for each message that an SQS receive gets, and again with `isOpen`
  * false when the delivery ends.
  */
-export function indexDelivery(receive: Consumer, run: MessageRun, isOpen = true): void {
+export function indexDelivery(receive: Consumer, range: MessageRange, isOpen = true): void {
   const { queue, batchesKeys } = receive
   const { holders } = sqsReceivesOf(queue)
-  const ids = indexedIds(receive, run)
+  const ids = indexedIds(receive, range)
   for (const id of ids) {
     if (isOpen) holders.set(id, receive)
     else holders.delete(id)
   }
-  if (batchesKeys && ids.length > 0) queue.backlog.setBatched(run, isOpen)
+  if (batchesKeys && ids.length > 0) queue.backlog.setBatched(range, isOpen)
 }
 
 /**
@@ -61,10 +61,10 @@ export function indexDelivery(receive: Consumer, run: MessageRun, isOpen = true)
  * earlier delivery can find the message. Receives that ask for more than `INDEXED_RECEIVE_MAX` messages are not
  * indexed.
  */
-export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): string[] {
+export function indexedIds({ queue, prefetch }: Consumer, range: MessageRange): string[] {
   if (prefetch > INDEXED_RECEIVE_MAX) return []
-  const source = run.metadata?.source?.id
-  return source ? [copyId(queue, run), source] : [copyId(queue, run)]
+  const source = range.metadata?.source?.id
+  return source ? [copyId(queue, range), source] : [copyId(queue, range)]
 }
 
 /**
@@ -73,7 +73,7 @@ export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): stri
  * order of keys before the upgrade.
  */
 export function hasUnorderedReceives({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
-  if (!rules.takesIgnoreKeyOrder || policy?.singleActive === true) return false
+  if (!rules.receivesIgnoreKeyOrder || policy?.singleActive === true) return false
   const perKey = policy?.perKey
   if (perKey === undefined) return !predatesUnorderedReceives
   return perKey.concurrency === UNORDERED_CONCURRENCY && perKey.rate === undefined
@@ -83,10 +83,10 @@ export function hasUnorderedReceives({ rules }: State, { policy, predatesUnorder
  * Whether messages that have just failed in this consumer are *moved back*: SQS receives then get them only after the
  * messages that are in the queue now. This never applies to messages whose key orders or limits their delivery.
  */
-export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
-  if (!state.rules.movesFailingMessagesBack || !isSqsReceive || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS)
+export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, range: MessageRange): boolean {
+  if (!state.rules.movesFailingMessagesBack || !isSqsReceive || batchesKeys || range.attempts < MOVE_BACK_ATTEMPTS)
     return false
-  return !hasKey(run.metadata) || hasUnorderedReceives(state, queue)
+  return !hasKey(range.metadata) || hasUnorderedReceives(state, queue)
 }
 
 /**
@@ -97,7 +97,7 @@ export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Co
 export function sourceOf(
   { rules, streamDeadLetters }: State,
   { queue, batchesKeys }: Consumer,
-  run: MessageRun,
+  range: MessageRange,
   to: Queue,
   isNamed: boolean,
 ): DeadLetterSource {
@@ -106,8 +106,8 @@ export function sourceOf(
   const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
   // Dead letters are delivered without regard to priority, but key queues sort by priority. So a message with a
   // priority does not keep its key.
-  const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(run.metadata!)
-  return { id: isIndexed ? copyId(queue, run) : '', keepsKey }
+  const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(range.metadata!)
+  return { id: isIndexed ? copyId(queue, range) : '', keepsKey }
 }
 
 /**
@@ -125,16 +125,16 @@ function hasPriority({ priority, given }: MessageMetadata): boolean {
 export function receivedRows({ id, queue, open }: Consumer): ReceivedRow[] {
   const rows: ReceivedRow[] = []
   for (let row = open.startRow; row < open.endRow; row++) {
-    const run = open.runAt(row, row + 1)
+    const range = open.rangeAt(row, row + 1)
     rows.push({
       queue: queue.id,
       consumer: id,
       delivery: open.deliveryAt(row),
-      attempt: run.attempts,
-      message: handleOf(run),
-      firstTakenMs: run.metadata!.firstTakenMs,
-      failures: run.metadata!.failures,
-      ...(run.metadata!.isDead && { sourceAttempts: sourceAttemptsOf(run.metadata!.deaths) }),
+      attempt: range.attempts,
+      message: handleOf(range),
+      firstTakenMs: range.metadata!.firstTakenMs,
+      failures: range.metadata!.failures,
+      ...(range.metadata!.isDead && { sourceAttempts: sourceAttemptsOf(range.metadata!.deaths) }),
     })
   }
   return rows

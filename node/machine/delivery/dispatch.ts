@@ -6,8 +6,13 @@
  * pending, since the requeued messages come first.
  */
 
-import { type DeadLetterRecord, isSuspect, type MessageMetadata, withSqsReceive } from '../backlog/message-metadata.ts'
-import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import {
+  type DeadLetterRecord,
+  isPossiblePoison,
+  type MessageMetadata,
+  withSqsReceive,
+} from '../backlog/message-metadata.ts'
+import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
@@ -84,7 +89,7 @@ export function hasCredit(consumer: Consumer): boolean {
   const { ended, served, open, queue } = consumer
   if (ended || served || consumer.isSuspended || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
   // A consumer that holds a possible poison message gets no other message.
-  return open.size !== 1 || !isSuspect(open.metadataAt(open.startRow))
+  return open.size !== 1 || !isPossiblePoison(open.metadataAt(open.startRow))
 }
 
 /** How many more messages the consumer may hold. */
@@ -189,7 +194,7 @@ export function isDispatchable(state: State, queue: Queue): boolean {
     backlog.hasNext ||
     (queue.sqsReceives !== undefined && (retryingReceive(queue) ?? unorderedReceive(state, queue)) !== undefined)
   if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
-  return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
+  return backlog.possiblePoison > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
 
 /**
@@ -212,7 +217,7 @@ function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
 }
 
 /** Takes the next messages for the consumer, at most `most`. */
-function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRun {
+function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRange {
   if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
   return queue.backlog.takeForSqsReceive(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
 }
@@ -277,12 +282,12 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   const batches = new Map<Consumer, Batch>()
   const counts = { delivered: 0, redelivered: 0 }
   let used = 0
-  while (used < budget && backlog.suspects > 0 && !hasExpired(state, queue)) {
+  while (used < budget && backlog.possiblePoison > 0 && !hasExpired(state, queue)) {
     const consumer = idleConsumer(queue)
     if (consumer === undefined) break
     activate(context, consumer)
     const alone = batchFor(state, consumer, batches)
-    used += alone === undefined ? 1 : deliver(state, alone, backlog.takeSuspect(), counts)
+    used += alone === undefined ? 1 : deliver(state, alone, backlog.takePossiblePoison(), counts)
   }
   let batch: Batch | undefined
   let capacity = rateCapacityOf(queue, state.timeMs)
@@ -304,10 +309,17 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone && retrying === undefined ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const run = isRetry ? backlog.takeRetry(state.timeMs) : takeFor(state, consumer, most)
-      let delivered = deliver(state, batch, run, counts)
+      const range = isRetry ? backlog.takeRetry(state.timeMs) : takeFor(state, consumer, most)
+      let delivered = deliver(state, batch, range, counts)
       if (consumer.batchesKeys) {
-        delivered += deliverFollowing(state, batch, run, Math.min(budget - used, capacity) - delivered, counts, isRetry)
+        delivered += deliverFollowing(
+          state,
+          batch,
+          range,
+          Math.min(budget - used, capacity) - delivered,
+          counts,
+          isRetry,
+        )
       }
       countDelivered(state, queue, delivered)
       used += delivered
@@ -336,7 +348,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
 function deliverFollowing(
   state: State,
   batch: Batch,
-  first: MessageRun,
+  first: MessageRange,
   most: number,
   counts: Counts,
   isRetry: boolean,
@@ -344,9 +356,9 @@ function deliverFollowing(
   const { consumer } = batch
   let delivered = 0
   while (delivered < most && creditOf(consumer) > 0 && !hasExpired(state, consumer.queue)) {
-    const run = consumer.queue.backlog.takeFollowing(first, state.timeMs, isRetry)
-    if (run === undefined) break
-    delivered += deliver(state, batch, run, counts)
+    const range = consumer.queue.backlog.takeFollowing(first, state.timeMs, isRetry)
+    if (range === undefined) break
+    delivered += deliver(state, batch, range, counts)
   }
   return delivered
 }
@@ -382,12 +394,12 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
 }
 
 /** Delivers the messages to the batch's consumer. Returns their number. */
-function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): number {
+function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts): number {
   const { consumer, indexes, positions, attempts } = batch
-  const { index, position, count, metadata } = run
-  const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
+  const { index, position, count, metadata } = range
+  const attempt = Math.min(range.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
-  const held = consumer.isSqsReceive ? withMetadata(run, withSqsReceive(metadata, state.wallMs)) : run
+  const held = consumer.isSqsReceive ? withMetadata(range, withSqsReceive(metadata, state.wallMs)) : range
   consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
   if (metadata !== undefined) describeRows(batch, metadata, count)
@@ -398,7 +410,7 @@ function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): n
   }
   if (consumer.channel !== undefined) useCapacity(state, consumer.channel, consumer, count)
   counts.delivered += count
-  if (run.attempts > 0) counts.redelivered += count
+  if (range.attempts > 0) counts.redelivered += count
   return count
 }
 

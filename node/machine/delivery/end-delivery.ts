@@ -7,11 +7,11 @@
 
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
 import { hasKey } from '../backlog/keyed-messages.ts'
-import { type ErrorLocation, isSuspect, withCrash, withFailure } from '../backlog/message-metadata.ts'
-import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import { type ErrorLocation, isPossiblePoison, withCrash, withFailure } from '../backlog/message-metadata.ts'
+import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
-import { holdsRun, type Ranges } from '../base/ranges.ts'
+import { holdsRange, type Ranges } from '../base/ranges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
@@ -54,12 +54,12 @@ export function requeueDelivered(
   const { open, queue } = consumer
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
-    const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRun(handedOver, open.deliveryAt(row)))
-    const run = open.runAt(row, handedOver === undefined ? endRow : sameRangeEnd(open, handedOver, row, endRow))
-    if (!isHandedOver) requeue(context, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
-    else if (!context.state.rules.countsFailures) requeue(context, queue, run, how.dueMs)
-    else applyFault(context, consumer, row, run, how, firstRow)
-    row += run.count
+    const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRange(handedOver, open.deliveryAt(row)))
+    const range = open.rangeAt(row, handedOver === undefined ? endRow : sameRangeEnd(open, handedOver, row, endRow))
+    if (!isHandedOver) requeue(context, queue, { ...range, attempts: range.attempts - 1 }, how.dueMs, true)
+    else if (!context.state.rules.countsFailures) requeue(context, queue, range, how.dueMs)
+    else applyFault(context, consumer, row, range, how, firstRow)
+    row += range.count
   }
   end(context, consumer, firstRow, endRow, how.why)
 }
@@ -82,10 +82,10 @@ export function removeDelivered(
     endJobs(context, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'rejected')
   }
   for (let row = firstRow; isRejected && row < endRow; ) {
-    const run = open.runAt(row, endRow)
-    queue.backlog.release(run.metadata, run.count)
-    makeDeadLetters(context, queue, run, 'rejected', error)
-    row += run.count
+    const range = open.rangeAt(row, endRow)
+    queue.backlog.release(range.metadata, range.count)
+    makeDeadLetters(context, queue, range, 'rejected', error)
+    row += range.count
   }
   if (!isRejected && queue.backlog.hasKeys) {
     for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.metadataAt(row), 1)
@@ -99,9 +99,9 @@ export function removeDelivered(
  * (`handedOver`). Only those that may have count as attempts.
  */
 function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
-  const isFirst = holdsRun(handedOver, open.deliveryAt(firstRow))
+  const isFirst = holdsRange(handedOver, open.deliveryAt(firstRow))
   let row = firstRow + 1
-  while (row < endRow && holdsRun(handedOver, open.deliveryAt(row)) === isFirst) row++
+  while (row < endRow && holdsRange(handedOver, open.deliveryAt(row)) === isFirst) row++
   return row
 }
 
@@ -113,7 +113,7 @@ function applyFault(
   context: ApplyContext,
   consumer: Consumer,
   row: number,
-  run: MessageRun,
+  range: MessageRange,
   how: Return,
   firstRow: number,
 ): void {
@@ -121,52 +121,53 @@ function applyFault(
   const { fault, dueMs } = how
   // A dead letter counts no crashes. So it never becomes a possible poison message, and stays in the lists in which
   // redrives and statistics find it.
-  if (fault === 'none' || (fault === 'crash' && run.metadata?.isDead)) requeue(context, queue, run, dueMs, true)
+  if (fault === 'none' || (fault === 'crash' && range.metadata?.isDead)) requeue(context, queue, range, dueMs, true)
   else if (fault === 'failure')
-    fail(context, consumer, row, run, how, firstRow, how.isByRule ? ruleOf(context.state, queue) : undefined)
+    fail(context, consumer, row, range, how, firstRow, how.isByRule ? ruleOf(context.state, queue) : undefined)
   // A possible poison message was the only message of its consumer, so it has caused the crash.
-  else if (isSuspect(run.metadata)) fail(context, consumer, row, run, how, firstRow, ruleOf(context.state, queue) ?? {})
-  else requeue(context, queue, withMetadata(run, withCrash(run.metadata)), dueMs, true)
+  else if (isPossiblePoison(range.metadata))
+    fail(context, consumer, row, range, how, firstRow, ruleOf(context.state, queue) ?? {})
+  else requeue(context, queue, withMetadata(range, withCrash(range.metadata)), dueMs, true)
 }
 
 function fail(
   context: ApplyContext,
   consumer: Consumer,
   row: number,
-  run: MessageRun,
+  range: MessageRange,
   how: Return,
   firstRow: number,
   rule: RetryRule | undefined,
 ): void {
   const { queue } = consumer
   const { state } = context
-  let metadata = withFailure(run.metadata, state.rules.keepsLastErrors ? how.error : undefined)
+  let metadata = withFailure(range.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
-  state.totals.failed += run.count
+  state.totals.failed += range.count
   if (failures >= maxAttemptsOf(state, queue)) {
-    if (wouldOvertake(consumer, firstRow, run)) {
-      requeue(context, queue, withMetadata(run, metadata), 0)
+    if (wouldOvertake(consumer, firstRow, range)) {
+      requeue(context, queue, withMetadata(range, metadata), 0)
       return
     }
-    queue.settled += run.count
-    state.totals.died += run.count
-    queue.backlog.release(run.metadata, run.count)
-    endJobs(context, consumer, row, row + run.count, 'failed')
-    deadLetterFailed(context, consumer, run, how.error)
+    queue.settled += range.count
+    state.totals.died += range.count
+    queue.backlog.release(range.metadata, range.count)
+    endJobs(context, consumer, row, row + range.count, 'failed')
+    deadLetterFailed(context, consumer, range, how.error)
     return
   }
   const isUnlimited = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
   if (failures === FAILURES_REPORTED && isUnlimited) {
-    state.totals.failedOften += run.count
+    state.totals.failedOften += range.count
     context.effects.push({ type: 'failsOften', queue: queue.name, failures })
   }
-  if (movesBack(state, consumer, run)) metadata = { ...metadata, movedBackAt: context.index }
+  if (movesBack(state, consumer, range)) metadata = { ...metadata, movedBackAt: context.index }
   if (rule === undefined) {
-    requeue(context, queue, withMetadata(run, metadata), how.dueMs)
+    requeue(context, queue, withMetadata(range, metadata), how.dueMs)
     return
   }
-  for (let i = 0; i < run.count; i++) {
-    const one = withMetadata(partOf(run, i, 1), metadata)
+  for (let i = 0; i < range.count; i++) {
+    const one = withMetadata(partOf(range, i, 1), metadata)
     const delayMs = retryBackoffMs(rule, failures, one.index, one.position)
     requeue(context, queue, one, delayMs === 0 ? 0 : state.timeMs + delayMs)
   }
@@ -179,15 +180,15 @@ function fail(
 function deadLetterFailed(
   context: ApplyContext,
   consumer: Consumer,
-  run: MessageRun,
+  range: MessageRange,
   error: ErrorLocation | undefined,
 ): void {
   const { state } = context
   const { queue, isSqsReceive } = consumer
   const to = isSqsReceive && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
-  if (to === undefined) return makeDeadLetters(context, queue, run, 'failed', error)
-  for (let i = 0; i < run.count; i++) {
-    const one = partOf(run, i, 1)
+  if (to === undefined) return makeDeadLetters(context, queue, range, 'failed', error)
+  for (let i = 0; i < range.count; i++) {
+    const one = partOf(range, i, 1)
     makeDeadLetters(context, queue, one, 'failed', error, sourceOf(state, consumer, one, to, to.name !== DEAD_LETTERS))
   }
 }
@@ -197,12 +198,12 @@ function deadLetterFailed(
  * with their key, which is ready or which the receive still holds. A receive's messages with one key are in adjacent
  * rows.
  */
-function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number, run: MessageRun): boolean {
-  if (!batchesKeys || !hasKey(run.metadata)) return false
+function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number, range: MessageRange): boolean {
+  if (!batchesKeys || !hasKey(range.metadata)) return false
   let row = firstRow - 1
   while (row >= open.startRow && !open.isOpen(row)) row--
   const before = row < open.startRow ? undefined : open.metadataAt(row)
-  return (hasKey(before) && before!.key === run.metadata!.key) || queue.backlog.hasReadyBefore(run)
+  return (hasKey(before) && before!.key === range.metadata!.key) || queue.backlog.hasReadyBefore(range)
 }
 
 /** The queue's retry rule. `maxAttempts` implies the default rule, so that the attempts outlast a short outage. */
@@ -220,17 +221,17 @@ function maxAttemptsOf(state: State, queue: Queue): number {
  * Requeues the messages, unless they have expired. `isUndone` is true if they are not at fault, so they are delivered
  * next.
  */
-function requeue(context: ApplyContext, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
+function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = context.state
-  const expiresMs = queue.backlog.expiresMsOf(run.metadata)
+  const expiresMs = queue.backlog.expiresMsOf(range.metadata)
   if (expiresMs <= timeMs) {
-    queue.backlog.release(run.metadata, run.count)
-    expire(context, queue, run)
+    queue.backlog.release(range.metadata, range.count)
+    expire(context, queue, range)
     return
   }
   // The delay ends no later than the message's TTL.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
-  queue.backlog.requeue(run, untilMs, isUndone)
+  queue.backlog.requeue(range, untilMs, isUndone)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
   else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)
 }
@@ -248,7 +249,7 @@ function end(
   for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
   for (let row = firstRow; jobs !== undefined && row < endRow; row++) jobs.delete(open.deliveryAt(row))
   for (let row = firstRow; consumer.isSqsReceive && !queue.deleted && row < endRow; row++) {
-    indexDelivery(consumer, open.runAt(row, row + 1), false)
+    indexDelivery(consumer, open.rangeAt(row, row + 1), false)
   }
   open.remove(firstRow, endRow)
   session.open -= count

@@ -5,7 +5,7 @@
 
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '../backlog/message-metadata.ts'
-import { afterFirst, isAtFront, type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import { afterFirst, isAtFront, type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
@@ -14,34 +14,39 @@ import { forgetFailures } from './results.ts'
 import { clearKeyTtl } from './transient.ts'
 
 /** Enqueues the messages. They expire after `ttlMs`, or after the queue's TTL if that is shorter. */
-export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
+export function enqueue(
+  context: ApplyContext,
+  queue: Queue,
+  range: MessageRange,
+  ttlMs = Number.POSITIVE_INFINITY,
+): void {
   const { state } = context
-  if (queue.results !== undefined) forgetFailures(state, queue, run)
+  if (queue.results !== undefined) forgetFailures(state, queue, range)
   const queueTtlMs = ttlOf(state, queue)
   const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {
-    addToBacklog(queue, run)
+    addToBacklog(queue, range)
   } else {
     const awaited = shortestMs < POP_GRACE_MS ? unservedPops(state, queue) : 0
-    if (awaited > 0 && awaited < run.count) {
-      for (const part of [partOf(run, 0, awaited), afterFirst(run, awaited)]) enqueue(context, queue, part, ttlMs)
+    if (awaited > 0 && awaited < range.count) {
+      for (const part of [partOf(range, 0, awaited), afterFirst(range, awaited)]) enqueue(context, queue, part, ttlMs)
       return
     }
     const startMs = state.timeMs + (awaited > 0 ? POP_GRACE_MS - shortestMs : 0)
-    const metadata = timedMetadata(state, startMs, run.metadata, ttlMs, queueTtlMs)
-    addToBacklog(queue, withMetadata(run, metadata))
+    const metadata = timedMetadata(state, startMs, range.metadata, ttlMs, queueTtlMs)
+    addToBacklog(queue, withMetadata(range, metadata))
     state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(metadata))
     if (shortestMs === 0) {
       context.zeroTtlQueues ??= new Set()
       context.zeroTtlQueues.add(queue)
     }
   }
-  afterEnqueue(context, queue, run.count)
+  afterEnqueue(context, queue, range.count)
 }
 
-function addToBacklog({ backlog }: Queue, run: MessageRun): void {
-  if (isAtFront(run)) backlog.prepend(run)
-  else backlog.append(run)
+function addToBacklog({ backlog }: Queue, range: MessageRange): void {
+  if (isAtFront(range)) backlog.prepend(range)
+  else backlog.append(range)
 }
 
 /** The number of blocked Redis pops for which the queue has no message yet. It may be negative. */
@@ -71,7 +76,8 @@ export function afterEnqueue(context: ApplyContext, queue: Queue, count: number)
   queue.published += count
   // The TTL of a Redis list ends when the list becomes empty. A consumer of any protocol may have emptied it, so clear
   // the TTL if these are the only messages.
-  if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.suspects <= count) clearKeyTtl(state, queue)
+  if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.possiblePoison <= count)
+    clearKeyTtl(state, queue)
   if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
   markDirty(state, queue)
 }
@@ -80,12 +86,12 @@ export function afterEnqueue(context: ApplyContext, queue: Queue, count: number)
 export function postpone(
   state: State,
   queue: Queue,
-  run: MessageRun,
+  range: MessageRange,
   delayMs: number,
   ttlMs: number | undefined,
 ): void {
   const dueMs = state.timeMs + delayMs
-  queue.backlog.postpone(withMetadata(run, pendingMetadata(run.metadata, ttlMs)), dueMs)
+  queue.backlog.postpone(withMetadata(range, pendingMetadata(range.metadata, ttlMs)), dueMs)
   state.timers.setNoLater(queue.release, dueMs)
 }
 
@@ -98,11 +104,16 @@ export function pendingMetadata(
 }
 
 /** Enqueues delayed or scheduled messages that are due. */
-export function enqueueDelayed(context: ApplyContext, queue: Queue, run: MessageRun): void {
-  const { index, position, count, attempts } = run
+export function enqueueDelayed(context: ApplyContext, queue: Queue, range: MessageRange): void {
+  const { index, position, count, attempts } = range
   const { orderIndex, orderNumber } = context.nextOrderKey(count)
-  const metadata = freshMetadata(run.metadata)
-  enqueue(context, queue, { index, position, count, attempts, orderIndex, orderNumber, metadata }, run.metadata?.ttlMs)
+  const metadata = freshMetadata(range.metadata)
+  enqueue(
+    context,
+    queue,
+    { index, position, count, attempts, orderIndex, orderNumber, metadata },
+    range.metadata?.ttlMs,
+  )
 }
 
 /** Returns the policy for a full queue. It runs for each publish, so it looks up overrides only if there are any. */

@@ -1,16 +1,16 @@
 /**
  * Refills stream groups. A stream group is a queue with a cursor in a stream. When one of its consumers has credit and
  * nothing is ready, a *refill* copies references from the stream's tail into the group's backlog. If the cursor is in a
- * segment file, the leader reads the messages and proposes them in feed frames, which is a *backfill*. So all rules of
- * queues hold for groups, and retention never removes a message that a group has in its backlog.
+ * segment file, the leader reads the messages and proposes them in backfill frames, which is a *backfill*. So all rules
+ * of queues hold for groups, and retention never removes a message that a group has in its backlog.
  */
 
 import { limits } from '../../../wire/limits.ts'
 import { roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import {
-  FEED_AHEAD_BYTES,
-  FEED_AHEAD_MESSAGES,
+  BACKFILL_AHEAD_BYTES,
+  BACKFILL_AHEAD_MESSAGES,
   GROUP_BYTES_MAX,
   GROUP_MESSAGES_MAX,
   PARTITIONS_PER_WORK,
@@ -22,9 +22,9 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
-import { RunMatcher } from '../stream/cursor.ts'
+import { RangeMatcher } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
-import { isMarker, type LoggedRun } from '../stream/tail.ts'
+import { isMarker, type LoggedRange } from '../stream/tail.ts'
 import { dispatch, markDirty, nextConsumer } from './dispatch.ts'
 import { enqueue, ttlOf } from './enqueue.ts'
 import { countsBytes, settleArrivals } from './overflow.ts'
@@ -62,7 +62,7 @@ export function refillGroups(context: ApplyContext): number {
   const undispatched = state.dirtyQueues.size
   // Groups that got no refill in this entry come first in the next one.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
-  for (const group of seen) if (feedSizeOf(state, group) > 0) context.markFeedable(group)
+  for (const group of seen) if (backfillSizeOf(state, group) > 0) context.markFeedable(group)
   for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
   return state.dirtyQueues.size - undispatched
 }
@@ -98,7 +98,7 @@ function isStarved(queue: Queue): boolean {
  * time. If the group has a TTL, they wait for a starved consumer as refills do. Otherwise each expiry would make room
  * for more messages that expire.
  */
-export function feedSizeOf(state: State, group: StreamGroup): number {
+export function backfillSizeOf(state: State, group: StreamGroup): number {
   if (!isBehind(state, group)) return 0
   if (ttlOf(state, group.queue) === Number.POSITIVE_INFINITY) return roomIn(state, group)
   return isStarved(group.queue) ? Math.min(REFILL_MESSAGES, roomIn(state, group)) : 0
@@ -109,7 +109,7 @@ export function isBehind(state: State, group: StreamGroup): boolean {
   const { queue, cursor } = group
   const { backlog } = queue
   if (!isOpen(queue) || queue.consumers.size === 0) return false
-  const isAhead = backlog.length >= FEED_AHEAD_MESSAGES || cursor.bytesOf(backlog.length) >= FEED_AHEAD_BYTES
+  const isAhead = backlog.length >= BACKFILL_AHEAD_MESSAGES || cursor.bytesOf(backlog.length) >= BACKFILL_AHEAD_BYTES
   return !(isAhead && backlog.hasNext) && roomIn(state, group) > 0 && sealedPartitionOf(group) !== undefined
 }
 
@@ -177,7 +177,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
   const { stream, cursor } = group
   const { partitions } = stream
   let [taken, work] = [0, 0]
-  const matcher = new RunMatcher(cursor.match)
+  const matcher = new RangeMatcher(cursor.match)
   const isDone = () =>
     taken >= Math.min(most, REFILL_MESSAGES) || work >= REFILL_WORK_MAX || roomIn(context.state, group) === 0
   for (let i = 0; i < partitions.length && !isDone(); i++) {
@@ -189,18 +189,18 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
     if (offset < tail.first || offset >= stable) continue
     cursor.missed += missedIn(group, number)
     for (let row = tail.numberAt(offset); offset < stable && !isDone(); ) {
-      const run = tail.run(row)
-      work += matcher.check(run.envelope.topic)
-      const skipped = offset - run.offset
-      const isTaken = matcher.isMatch && !isMarker(run) && !partition.isSkipped(offset)
-      const alike = Math.min(run.count - skipped, partition.deletionEnd(offset) - offset)
+      const range = tail.range(row)
+      work += matcher.check(range.envelope.topic)
+      const skipped = offset - range.offset
+      const isTaken = matcher.isMatch && !isMarker(range) && !partition.isSkipped(offset)
+      const alike = Math.min(range.count - skipped, partition.deletionEnd(offset) - offset)
       const count = isTaken ? Math.min(alike, most - taken, roomIn(context.state, group)) : alike
       offset += count
-      if (skipped + count === run.count) row++
+      if (skipped + count === range.count) row++
       if (!isTaken) continue
-      if (taken === 0) cursor.takenMs = run.wallMs
-      const bytes = Math.ceil((run.bytes * count) / run.count)
-      const whole = { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope }
+      if (taken === 0) cursor.takenMs = range.wallMs
+      const bytes = Math.ceil((range.bytes * count) / range.count)
+      const whole = { index: range.index, position: range.position + skipped, count, bytes, envelope: range.envelope }
       const removed = cursor.removed.take(number, offset - count, offset)
       for (const part of partsAround(whole, offset - count, removed)) enqueueInGroup(context, group, part)
       work += removed.length
@@ -212,35 +212,37 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
   context.refills -= 1 + work + (partitions.length >> 4)
 }
 
-/** Splits a run that begins at `offset` into the parts between the `removed` offsets, which must all lie in the run. */
-export function partsAround(run: LoggedRun, offset: number, removed: readonly number[]): LoggedRun[] {
-  if (removed.length === 0) return [run]
-  return [...removed, offset + run.count].flatMap((end, i) => {
+/**
+ * Splits a range that begins at `offset` into the parts between the `removed` offsets, which must all lie in the range.
+ */
+export function partsAround(range: LoggedRange, offset: number, removed: readonly number[]): LoggedRange[] {
+  if (removed.length === 0) return [range]
+  return [...removed, offset + range.count].flatMap((end, i) => {
     const first = i === 0 ? offset : removed[i - 1]! + 1
     const count = end - first
-    const bytes = Math.ceil((run.bytes * count) / run.count)
-    return count === 0 ? [] : [{ ...run, position: run.position + first - offset, count, bytes }]
+    const bytes = Math.ceil((range.bytes * count) / range.count)
+    return count === 0 ? [] : [{ ...range, position: range.position + first - offset, count, bytes }]
   })
 }
 
 /** Enqueues messages of the stream in the group. */
-export function enqueueInGroup(context: ApplyContext, { queue, cursor }: StreamGroup, run: LoggedRun): void {
-  cursor.countTaken(queue.backlog.length, run.count, run.bytes)
-  enqueueLogged(context, queue, run)
+export function enqueueInGroup(context: ApplyContext, { queue, cursor }: StreamGroup, range: LoggedRange): void {
+  cursor.countTaken(queue.backlog.length, range.count, range.bytes)
+  enqueueLogged(context, queue, range)
 }
 
 /**
  * Enqueues messages that an earlier frame has stored in the log. Their log positions need not follow those of the
- * queue's other messages, so they get explicit order keys. Returns the run with these keys.
+ * queue's other messages, so they get explicit order keys. Returns the range with these keys.
  */
 export function enqueueLogged(
   context: ApplyContext,
   queue: Queue,
-  run: LoggedRun,
-  { orderIndex, orderNumber } = context.nextOrderKey(run.count),
-): MessageRun {
+  range: LoggedRange,
+  { orderIndex, orderNumber } = context.nextOrderKey(range.count),
+): MessageRange {
   const { state } = context
-  const { index, position, count, bytes, envelope } = run
+  const { index, position, count, bytes, envelope } = range
   const ordered = orderedIn(state, queue.settings.maxPriority, envelope.key, envelope.priority)
   const isSized = queue.group === undefined && countsBytes(state, queue)
   const sized = isSized ? withSize(ordered, roundedSize(Math.ceil(bytes / count))) : ordered

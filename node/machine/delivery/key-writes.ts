@@ -43,9 +43,9 @@ export function keepsKeys({ streams }: Route): boolean {
 }
 
 /** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
-export function lastOffsetOf({ keys, latest, partitions }: Stream, key: string): number | undefined {
-  const offset = latest === undefined ? keys?.get(key) : latest.get(key)?.offset
-  return latest === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
+export function lastOffsetOf({ keys, compacted, partitions }: Stream, key: string): number | undefined {
+  const offset = compacted === undefined ? keys?.get(key) : compacted.get(key)?.offset
+  return compacted === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
 }
 
 /** Checks messages in order. Each message is checked as if the previously accepted messages were already stored. */
@@ -68,15 +68,15 @@ export class KeyWrites {
    * that the message is delayed. A delayed message is stored when it is due, regardless of the limits. So until then,
    * every write must leave room for it as if its key were new.
    */
-  take(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
+  reserve(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
     const { target, streams = [] } = route
     // Check the target first, so that a conflict is reported rather than the limit of another stream.
-    let rejection = target && this.#take(target, frame, i, attributes?.keyWrite, isLater)
+    let rejection = target && this.#reserve(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
-      if (stream.kind !== 'compacted') rejection ??= isTarget ? undefined : this.#take(stream, frame, i, 0, isLater)
-      else if (isTarget) rejection ??= this.#takeCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
-      else rejection ??= this.#takeCompacted(stream, frame, i, undefined, 0)
+      if (stream.kind !== 'compacted') rejection ??= isTarget ? undefined : this.#reserve(stream, frame, i, 0, isLater)
+      else if (isTarget) rejection ??= this.#reserveCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
+      else rejection ??= this.#reserveCompacted(stream, frame, i, undefined, 0)
     }
     return rejection
   }
@@ -85,9 +85,10 @@ export class KeyWrites {
    * Checks the cluster-wide limits of compacted streams. A new key that occurs twice in a frame is counted twice. A
    * message that adds neither a key nor bytes is accepted up to twice the limits.
    */
-  #takeCompacted({ partitions }: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
+  #reserveCompacted({ partitions }: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
     const key = compactionKeyOf(envelopeOf(frame, i))
-    const last = partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.latest!.get(key)
+    const last =
+      partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.compacted!.get(key)
     const isDelete = readKeyWrite(keyWrite).kind === 'delete'
     const isNew = last === undefined && !isDelete
     const moreBytes = isDelete ? 0 : Math.max(0, frame.size(i) + key.length - (last?.bytes ?? 0))
@@ -119,11 +120,11 @@ export class KeyWrites {
     return undefined
   }
 
-  #take(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
+  #reserve(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
     if (stream.maxKeys === 0) return undefined
     // Clean up stale keys first, which may make room for this message's key.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
-    const key = stream.latest === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
+    const key = stream.compacted === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
     return this.#plan(stream, key, frame.size(i), keyWrite, isLater)
   }
 
@@ -134,7 +135,7 @@ export class KeyWrites {
     keyWrite: number,
     isLater: boolean,
   ): Rejection | undefined {
-    const { name, latest, maxKeys, maxBytes } = stream
+    const { name, compacted, maxKeys, maxBytes } = stream
     const planned = this.#plannedFor(stream)
     const { expected, kind } = readKeyWrite(keyWrite)
     const isDelete = kind === 'delete'
@@ -145,11 +146,11 @@ export class KeyWrites {
     }
     const last = planned.lasts.has(key) ? planned.lasts.get(key) : lastOf(stream, key)
     if (expected !== undefined && expected !== (last?.offset ?? null)) return conflict(name, key, expected, last)
-    const bytes = latest === undefined || isDelete ? 0 : size + key.length
+    const bytes = compacted === undefined || isDelete ? 0 : size + key.length
     const [moreKeys, moreBytes] = [Number(!isDelete) - Number(last !== undefined), bytes - (last?.bytes ?? 0)]
-    const keys = (latest?.values ?? stream.keys!.rows.size) + planned.moreKeys + planned.delayed
+    const keys = (compacted?.values ?? stream.keys!.rows.size) + planned.moreKeys + planned.delayed
     const moreCharacters = planned.moreCharacters + planned.delayedCharacters + key.length
-    const characters = (latest?.valueCharacters ?? stream.keys!.characters) + moreCharacters
+    const characters = (compacted?.valueCharacters ?? stream.keys!.characters) + moreCharacters
     const also = isLater || planned.delayed > 0 ? ', with its delayed messages' : ''
     if (moreKeys > 0 && keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys${also}, which is its maxKeys`)
     if (moreKeys > 0 && characters > charactersMaxOf(stream)) {
@@ -176,20 +177,21 @@ export class KeyWrites {
   }
 
   #plannedFor(stream: Stream): Planned {
-    const { latest, partitions, delayedSums } = stream
+    const { compacted, partitions, delayedSums } = stream
     const { next } = partitions[0]!
     const known = this.#planned.get(stream)
     if (known !== undefined) return known
     const { keyed, keyless } = delayedSums
-    const sumOf = (name: 'count' | 'characters' | 'bytes') => keyed[name] + (latest === undefined ? 0 : keyless[name])
+    const sumOf = (name: 'count' | 'characters' | 'bytes') =>
+      keyed[name] + (compacted === undefined ? 0 : keyless[name])
     const planned = {
       next,
       moreKeys: 0,
       moreCharacters: 0,
       delayed: sumOf('count'),
       delayedCharacters: sumOf('characters'),
-      delayedBytes: latest === undefined ? 0 : sumOf('bytes') + sumOf('characters'),
-      bytes: latest?.valueBytes ?? 0,
+      delayedBytes: compacted === undefined ? 0 : sumOf('bytes') + sumOf('characters'),
+      bytes: compacted?.valueBytes ?? 0,
       lasts: new Map(),
     }
     this.#planned.set(stream, planned)
@@ -198,7 +200,7 @@ export class KeyWrites {
 }
 
 function lastOf(stream: Stream, key: string): Last | undefined {
-  if (stream.latest !== undefined) return stream.latest.get(key)
+  if (stream.compacted !== undefined) return stream.compacted.get(key)
   const offset = lastOffsetOf(stream, key)
   return offset === undefined ? undefined : { offset, bytes: 0 }
 }

@@ -9,7 +9,7 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts'
-import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
@@ -104,15 +104,15 @@ export function countsBytes(state: State, queue: Queue): boolean {
 }
 
 /**
- * Splits a run of published messages by their sizes, which go into their metadata. `first` is the number of the run's
- * first message in the frame.
+ * Splits a range of published messages by their sizes, which go into their metadata. `first` is the number of the
+ * range's first message in the frame.
  */
-export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
-  for (let i = 0; i < run.count; ) {
+export function* rangesBySize(frame: PublishFrame, first: number, range: MessageRange): IterableIterator<MessageRange> {
+  for (let i = 0; i < range.count; ) {
     const bytes = roundedSize(frame.countedSize(first + i))
     let end = i + 1
-    while (end < run.count && roundedSize(frame.countedSize(first + end)) === bytes) end++
-    yield withMetadata(partOf(run, i, end - i), withSize(run.metadata, bytes))
+    while (end < range.count && roundedSize(frame.countedSize(first + end)) === bytes) end++
+    yield withMetadata(partOf(range, i, end - i), withSize(range.metadata, bytes))
     i = end
   }
 }
@@ -163,11 +163,11 @@ export function dropFrom(context: ApplyContext, queue: Queue, most: number): num
   while (dropped < most && isOverLimit(context.state, queue)) {
     const maxLength = settingOf(context.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
     const excess = Math.max(1, queue.backlog.waiting - maxLength)
-    const run = queue.backlog.takeLongestWaiting(Math.min(excess, most - dropped))
-    dropped += run.count
-    queue.settled += run.count
-    context.state.totals.died += run.count
-    makeDeadLetters(context, queue, run, 'length', undefined)
+    const range = queue.backlog.takeLongestWaiting(Math.min(excess, most - dropped))
+    dropped += range.count
+    queue.settled += range.count
+    context.state.totals.died += range.count
+    makeDeadLetters(context, queue, range, 'length', undefined)
   }
   if (dropped > 0) watchRemoval(context.state, queue)
   return dropped

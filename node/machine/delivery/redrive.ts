@@ -12,15 +12,15 @@
 
 import { hasKey } from '../backlog/keyed-messages.ts'
 import {
-  isSuspect,
+  isPossiblePoison,
   type MessageMetadata,
   NO_HOPS,
   resetForMove,
   returnedDead,
   withTransfer,
 } from '../backlog/message-metadata.ts'
-import { byOrder, isBefore, type MessageRun } from '../backlog/order-key.ts'
-import { FEED_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
+import { byOrder, isBefore, type MessageRange } from '../backlog/order-key.ts'
+import { BACKFILL_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
@@ -47,7 +47,7 @@ export function continueRedrive(
   context: ApplyContext,
   redrive: Redrive,
   most: number,
-  recreate: (letter: MessageRun | undefined) => Queue | undefined,
+  recreate: (letter: MessageRange | undefined) => Queue | undefined,
 ): number {
   const { state } = context
   const { timers, timeMs } = state
@@ -64,7 +64,7 @@ export function continueRedrive(
   let steps = 0
   let isDone = false
   let mustWait = false
-  let awaitsFeed = false
+  let awaitsBackfill = false
   while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
     let target = redrive.to ?? state.queues.get(redrive.at)
     if (target === undefined && redrive.at !== '' && state.rules.keepsSharedLists) {
@@ -77,8 +77,8 @@ export function continueRedrive(
       steps += scanWorkOf(queue.group!)
       const unread = fetchUnread(context, queue.group!, limit - moved)
       mustWait = unread === 'overBudget'
-      awaitsFeed = unread === 'sealed'
-      if (awaitsFeed) break
+      awaitsBackfill = unread === 'sealed'
+      if (awaitsBackfill) break
       if (unread !== 'none') continue
     }
     const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
@@ -94,9 +94,9 @@ export function continueRedrive(
   }
   redrive.moved += moved
   if (moved > 0) watchRemoval(state, queue)
-  if (awaitsFeed) context.markFeedable(queue.group!)
+  if (awaitsBackfill) context.markFeedable(queue.group!)
   if (isDone || redrive.moved === max) endRedrive(state, redrive)
-  else if (awaitsFeed && (perSecond === 0 || moved === 0)) timers.set(redrive.next, timeMs + FEED_WAIT_MS)
+  else if (awaitsBackfill && (perSecond === 0 || moved === 0)) timers.set(redrive.next, timeMs + BACKFILL_WAIT_MS)
   else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)
@@ -112,7 +112,7 @@ function fetchUnread(context: ApplyContext, group: StreamGroup, most: number) {
 }
 
 /** How many messages the leader should backfill into the group for a move that has run out of messages. */
-export function feedSizeForMoves(state: State, group: StreamGroup): number {
+export function backfillSizeForMoves(state: State, group: StreamGroup): number {
   for (const move of state.redrives.values()) {
     if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
     return sealedPartitionOf(group) === undefined ? 0 : Math.min(move.max - move.moved, roomIn(state, group))
@@ -150,34 +150,36 @@ export function freeRedriveSlot({ redrives }: State): boolean {
 }
 
 /**
- * Returns the run with the next message to transfer. For a redrive, that is the next dead letter from the source queue
- * that is being processed. Undefined if there are no more.
+ * Returns the range with the next message to transfer. For a redrive, that is the next dead letter from the source
+ * queue that is being processed. Undefined if there are no more.
  */
-function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
+function firstOf(state: State, redrive: Redrive): MessageRange | undefined {
   const { queue, isMove, at, reason, user } = redrive
   const { backlog } = queue
   const first = isMove
-    ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
+    ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstPossiblePoison)
     : backlog.deadLetters?.firstOf(at, reason)
   if (first === undefined || !(redrive.movesUnread || isBefore(first, redrive))) return undefined
   return user === '' || mayHaveDeadLettersOf(state, user, at, first.metadata?.deaths[0]?.owner) ? first : undefined
 }
 
-function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
+function older(a: MessageRange | undefined, b: MessageRange | undefined): MessageRange | undefined {
   return a === undefined || (b !== undefined && byOrder(b, a) < 0) ? b : a
 }
 
 /** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
-function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
+function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first: MessageRange, most: number): number {
   const { state } = context
   const { isMove, queue, at, reason } = redrive
   const fitting = redrive.mayStop
     ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.metadata)?.bytes ?? 0))
     : most
   if (fitting <= 0) return 0
-  const run = isMove ? takeWaiting(state, redrive, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
-  transfer(context, redrive, target, run)
-  return run.count
+  const range = isMove
+    ? takeWaiting(state, redrive, first, fitting)
+    : queue.backlog.takeDeadLetters(at, reason, fitting)
+  transfer(context, redrive, target, range)
+  return range.count
 }
 
 /** Where messages come from: the queue that they leave and, for dead letters, their queue of origin. */
@@ -188,15 +190,15 @@ export function transfer(
   context: ApplyContext,
   source: Source,
   target: Queue,
-  run: MessageRun,
-  orderKey = context.nextOrderKey(run.count),
+  range: MessageRange,
+  orderKey = context.nextOrderKey(range.count),
 ): void {
   const { state } = context
   const { isMove, queue } = source
-  const { index, position, count } = run
+  const { index, position, count } = range
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
-  const moved = movedMetadata(state, source, target, withEstimatedSize(queue, run.metadata))
+  const moved = movedMetadata(state, source, target, withEstimatedSize(queue, range.metadata))
   const metadata = moved && reordered(state, queue, target, moved)
   enqueue(context, target, { index, position, count, attempts: 0, ...orderKey, metadata })
 }
@@ -215,13 +217,13 @@ function movedMetadata(
   return id && hasIndexCapacity(target) ? { ...moved, source: { id, keepsKey: false } } : moved
 }
 
-function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRun, most: number): MessageRun {
+function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRange, most: number): MessageRange {
   const { backlog } = queue
-  if (!isSuspect(first.metadata)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
-  const suspect = backlog.takeSuspect()
-  backlog.release(suspect.metadata, suspect.count)
-  if (backlog.suspects === 0) endReservation(state, queue)
-  return suspect
+  if (!isPossiblePoison(first.metadata)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
+  const possiblePoison = backlog.takePossiblePoison()
+  backlog.release(possiblePoison.metadata, possiblePoison.count)
+  if (backlog.possiblePoison === 0) endReservation(state, queue)
+  return possiblePoison
 }
 
 /** Advances a redrive to the next queue that dead letters came from. Returns false if there is none. */

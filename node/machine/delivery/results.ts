@@ -6,7 +6,7 @@ import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import { limits } from '../../../wire/limits.ts'
 import { DEFAULT_RESULTS_MAX, type FinalState } from '../../../wire/model/job.ts'
 import type { ResultRule } from '../../../wire/model/queue-settings.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import { messagePosition, REPORTS_AT } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type JobId, type JobResult, QueueResults, type ReportedValue } from '../state/results.ts'
@@ -68,7 +68,7 @@ export function endJobs(
     const job = jobs!.get(open.deliveryAt(row))
     if (job === undefined) continue
     const { session, sequence } = job
-    const { index, position, attempts: attempt } = open.runAt(row, row + 1)
+    const { index, position, attempts: attempt } = open.rangeAt(row, row + 1)
     const value = state === 'completed' ? job.value : job.error
     const message = state === 'completed' ? undefined : { index, position }
     // A queue may have had two copies of the message, as dead letters of two other queues.
@@ -116,7 +116,7 @@ export function dropResults(state: State, queue: Queue): void {
  * Deletes the failed results of messages that come back to the queue, as by a redrive. Their jobs run again, so the
  * failures are no longer final.
  */
-export function forgetFailures(state: State, queue: Queue, { index, position, count }: MessageRun): void {
+export function forgetFailures(state: State, queue: Queue, { index, position, count }: MessageRange): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {
     deleteResult(state, queue, queue.results.failureOf({ index, position: position + i }))
   }

@@ -1,6 +1,6 @@
 /**
- * Seals the older runs of tails into segments, so that the state stays small however much a stream holds. A seal
- * removes the runs from the state at once, and emits an effect that makes each node write them to its segment file.
+ * Seals the older ranges of tails into segments, so that the state stays small however much a stream holds. A seal
+ * removes the ranges from the state at once, and emits an effect that makes each node write them to its segment file.
  * Only size triggers a seal, so the messages of a slow stream stay in the log.
  */
 import { limits } from '../../../wire/limits.ts'
@@ -8,9 +8,9 @@ import { partitionPoint } from '../base/binary-search.ts'
 import {
   AGE_CHECK_MS_MIN,
   ALL_TAILS_BYTES_MAX,
-  ALL_TAILS_RUNS_MAX,
+  ALL_TAILS_RANGES_MAX,
   SMALL_SEGMENTS_MAX,
-  TAIL_RUNS_MAX,
+  TAIL_RANGES_MAX,
 } from '../base/constants.ts'
 import { PAGE_BYTES, pagesFor, type StreamSegment, segmentName } from '../base/segment.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -31,10 +31,10 @@ export function sealIfDue(context: ApplyContext, stream: Stream, number: number)
   const { state } = context
   if (!state.maySeal) return context.markUnsealed(stream, number)
   const { tail } = stream.partitions[number]!
-  const isLong = tail.runs >= TAIL_RUNS_MAX || tail.recordBytes >= TAIL_SHARE * segmentBytesOf(state, stream)
+  const isLong = tail.ranges >= TAIL_RANGES_MAX || tail.recordBytes >= TAIL_SHARE * segmentBytesOf(state, stream)
   if (isLong) sealOlderHalf(context, stream, number)
-  const { tailRuns, tailBytes } = state.streamTotals
-  if (tailRuns > ALL_TAILS_RUNS_MAX || tailBytes > ALL_TAILS_BYTES_MAX) sealLongTails(context)
+  const { tailRanges, tailBytes } = state.streamTotals
+  if (tailRanges > ALL_TAILS_RANGES_MAX || tailBytes > ALL_TAILS_BYTES_MAX) sealLongTails(context)
 }
 
 function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): number {
@@ -48,10 +48,10 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state
   const partitions = [...streams.values()].reduce((sum, stream) => sum + stream.partitions.length, 0)
-  const [runsMin, bytesMin] = [streamTotals.tailRuns / partitions / 2, streamTotals.tailBytes / partitions / 2]
+  const [rangesMin, bytesMin] = [streamTotals.tailRanges / partitions / 2, streamTotals.tailBytes / partitions / 2]
   for (const stream of streams.values()) {
     for (const [number, { tail }] of stream.partitions.entries()) {
-      if (tail.runs >= runsMin || tail.recordBytes >= bytesMin) sealOlderHalf(context, stream, number)
+      if (tail.ranges >= rangesMin || tail.recordBytes >= bytesMin) sealOlderHalf(context, stream, number)
     }
   }
 }
@@ -62,33 +62,36 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
   const partition = stream.partitions[number]!
   const { tail } = partition
   recordUnmatchedInPartition(context, stream, number)
-  const withHalfOfBytes = partitionPoint(tail.runs, (runs) => 2 * tail.oldest(runs).recordBytes < tail.recordBytes)
-  for (let left = Math.max(withHalfOfBytes, tail.runs >> 1); left > 0; ) {
+  const withHalfOfBytes = partitionPoint(
+    tail.ranges,
+    (ranges) => 2 * tail.oldest(ranges).recordBytes < tail.recordBytes,
+  )
+  for (let left = Math.max(withHalfOfBytes, tail.ranges >> 1); left > 0; ) {
     const fitting = (segment: StreamSegment) =>
-      partitionPoint(left, (runs) => fits(state, stream, extended(segment, tail.oldest(runs + 1), index)))
+      partitionPoint(left, (ranges) => fits(state, stream, extended(segment, tail.oldest(ranges + 1), index)))
     const last = partition.segments.at(-1)
     const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
-    const runs = tail.oldest(Math.max(1, fitting(before)))
-    const segment = extended(before, runs, index)
+    const ranges = tail.oldest(Math.max(1, fitting(before)))
+    const segment = extended(before, ranges, index)
     state.streamTotals.count(partition, -1)
     partition.putSegment(segment)
     state.streamTotals.count(partition, 1)
-    context.effects.push({ type: 'seal', before, segment, runs })
-    left -= runs.runs
+    context.effects.push({ type: 'seal', before, segment, ranges })
+    left -= ranges.ranges
   }
 }
 
 function emptySegment(state: State, { id, epoch, partitions }: Stream, number: number): StreamSegment {
-  const { offset, timeMs, wallMs, timestampMs } = partitions[number]!.tail.run(0)
+  const { offset, timeMs, wallMs, timestampMs } = partitions[number]!.tail.range(0)
   const name = segmentName(id, number, offset, state.wallMs)
   const times = { firstMs: timeMs, lastMs: timeMs, firstWallMs: wallMs, lastWallMs: wallMs, timestampMs }
   return { name, epoch, index: 0, first: offset, next: offset, pages: 0, bytes: 0, ...times }
 }
 
-function extended(segment: StreamSegment, runs: Tail, index: number): StreamSegment {
-  const { timeMs, wallMs, timestampMs } = runs.run(runs.runs - 1)
-  const [pages, bytes] = [segment.pages + pagesFor(runs.recordBytes), segment.bytes + runs.bytes]
-  return { ...segment, index, next: runs.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
+function extended(segment: StreamSegment, ranges: Tail, index: number): StreamSegment {
+  const { timeMs, wallMs, timestampMs } = ranges.range(ranges.ranges - 1)
+  const [pages, bytes] = [segment.pages + pagesFor(ranges.recordBytes), segment.bytes + ranges.bytes]
+  return { ...segment, index, next: ranges.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
 }
 
 function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: StreamSegment): boolean {

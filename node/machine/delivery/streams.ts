@@ -10,11 +10,11 @@ import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
-import type { DelayedRun } from '../stream/delayed-runs.ts'
+import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type Envelope, envelopeOf } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
-import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
+import { type LoggedRange, MARKER, RANGE_BYTES_MAX } from '../stream/tail.ts'
 import { compact, compactionKeyOf, expireCompacted, putCompacted } from './compaction.ts'
 import { markDirty } from './dispatch.ts'
 import { sealIfDue } from './sealing.ts'
@@ -25,9 +25,9 @@ export const tooManyDelayed: Rejection = {
   message: `the streams hold ${limits.delayedBatchesMax} batches of delayed messages already`,
 }
 
-/** Returns how many more delayed messages can be sent to all of these streams, assuming one run per message. */
+/** Returns how many more delayed messages can be sent to all of these streams, assuming one range per message. */
 export function capacityInStreams(state: State, streams: readonly Stream[]): number {
-  return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRuns) / streams.length)
+  return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRanges) / streams.length)
 }
 
 /** Returns the number of the partition that message `i` goes to. */
@@ -41,7 +41,9 @@ export interface DueTime {
   readonly atMs: number
 }
 
-/** Stores messages with the same envelope in all of the streams. Returns the number of runs in all streams together. */
+/**
+ * Stores messages with the same envelope in all of the streams. Returns the number of ranges in all streams together.
+ */
 export function storeInStreams(
   context: ApplyContext,
   streams: readonly Stream[],
@@ -52,52 +54,54 @@ export function storeInStreams(
   attributes: CommonAttributes | undefined,
 ): number {
   const envelope = envelopeOf(published, first)
-  let runs = 0
-  for (let from = first, end = first + count; from < end; runs += streams.length) {
-    const run = runAt(context, published, from, end - from, envelope)
+  let ranges = 0
+  for (let from = first, end = first + count; from < end; ranges += streams.length) {
+    const range = rangeAt(context, published, from, end - from, envelope)
     for (const stream of streams) {
       const partition = partitionFor(stream, published, from)
       if (due === undefined)
-        appendRun(context, stream, partition, run, attributes?.stream === stream.name ? attributes : {})
-      else delay(context.state, stream, due.clock, { ...run, partition, dueMs: due.atMs, slot: -1 })
+        appendRange(context, stream, partition, range, attributes?.stream === stream.name ? attributes : {})
+      else delay(context.state, stream, due.clock, { ...range, partition, dueMs: due.atMs, slot: -1 })
     }
-    from += run.count
+    from += range.count
   }
-  return runs
+  return ranges
 }
 
-/** Splits messages of the current frame that have the same destination into runs. */
-export function runsOf(
+/** Splits messages of the current frame that have the same destination into ranges. */
+export function rangesOf(
   context: ApplyContext,
   frame: PublishFrame,
   first: number,
   count: number,
   isOneByOne: boolean,
-): LoggedRun[] {
-  const runs: LoggedRun[] = []
-  for (let i = first, last = first + count; i < last; i += runs.at(-1)!.count) {
+): LoggedRange[] {
+  const ranges: LoggedRange[] = []
+  for (let i = first, last = first + count; i < last; i += ranges.at(-1)!.count) {
     const end = isOneByOne ? i + 1 : frame.orderedEnd(i, Math.min(last, i + limits.frameMessagesMax))
-    const envelope = frame.isOrdered || i === first ? envelopeOf(frame, i) : runs[0]!.envelope
-    runs.push(runAt(context, frame, i, end - i, envelope))
+    const envelope = frame.isOrdered || i === first ? envelopeOf(frame, i) : ranges[0]!.envelope
+    ranges.push(rangeAt(context, frame, i, end - i, envelope))
   }
-  return runs
+  return ranges
 }
 
-/** Returns a run of the current frame's messages from `first` on: as many as fit into one run, but at most `most`. */
-function runAt(
+/**
+ * Returns a range of the current frame's messages from `first` on: as many as fit into one range, but at most `most`.
+ */
+function rangeAt(
   { index, frame }: ApplyContext,
   published: PublishFrame,
   first: number,
   most: number,
   envelope: Envelope,
-): LoggedRun {
+): LoggedRange {
   const count = countThatFits(published, first, most)
   return { index, position: messagePosition(frame, first), count, bytes: published.size(first, count), envelope }
 }
 
 function countThatFits(published: PublishFrame, first: number, count: number): number {
-  if (published.size(first, count) <= RUN_BYTES_MAX) return count
-  return partitionPoint(count, (more) => published.size(first, more + 1) <= RUN_BYTES_MAX) || 1
+  if (published.size(first, count) <= RANGE_BYTES_MAX) return count
+  return partitionPoint(count, (more) => published.size(first, more + 1) <= RANGE_BYTES_MAX) || 1
 }
 
 /** Options that only a direct append to a stream, a Kafka batch or a Redis XADD can set. */
@@ -109,27 +113,28 @@ export interface AppendOptions extends Pick<CommonAttributes, 'keyWrite' | 'ttlM
   readonly id?: bigint
 }
 
-export function appendRun(
+export function appendRange(
   context: ApplyContext,
   stream: Stream,
   number: number,
-  run: LoggedRun,
+  range: LoggedRange,
   options: AppendOptions = {},
 ): void {
-  if (stream.latest !== undefined) return appendCompacted(context, stream, stream.partitions[number]!, run, options)
+  if (stream.compacted !== undefined)
+    return appendCompacted(context, stream, stream.partitions[number]!, range, options)
   const { state } = context
   const partition = stream.partitions[number]!
-  const key = stream.keys && run.envelope.key
+  const key = stream.keys && range.envelope.key
   const previous = key === undefined ? undefined : stream.keys!.get(key)
   state.streamTotals.count(partition, -1)
   const hasIds = partition.lastId !== undefined || options.id !== undefined
-  const stored = hasIds ? partition.withIds(run, options.id ?? partition.nextId(state.wallMs)) : run
+  const stored = hasIds ? partition.withIds(range, options.id ?? partition.nextId(state.wallMs)) : range
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   const first = firstKeptBySize(stream, partition)
   const { tail } = partition
   const losesNewMessages =
-    stream.groups.size > 0 && first > tail.first && tail.run(tail.numberAt(first - 1)).timeMs === state.timeMs
+    stream.groups.size > 0 && first > tail.first && tail.range(tail.numberAt(first - 1)).timeMs === state.timeMs
   if (losesNewMessages) recordUnmatchedInPartition(context, stream, number)
   partition.trim(first)
   state.streamTotals.count(partition, 1)
@@ -148,15 +153,17 @@ export function appendMarker(
 ): number {
   const { streamTotals } = context.state
   const partition = stream.partitions[number]!
-  const { latest } = partition
+  const { compacted } = partition
   streamTotals.count(partition, -1)
   if (context.state.rules.countsConfirmedMessages)
     partition.transactions.recordGaps(producer, isCommitted, partition.next, streamTotals.gapSpans)
   const work = partition.transactions.end(producer, isCommitted)
-  partition.forgetAborted(latest === undefined ? partition.first : (latest.oldestPending?.offset ?? partition.next))
+  partition.forgetAborted(
+    compacted === undefined ? partition.first : (compacted.oldestPending?.offset ?? partition.next),
+  )
   streamTotals.count(partition, 1)
-  if (latest === undefined) {
-    appendRun(context, stream, number, MARKER, { timestampMs: 0 })
+  if (compacted === undefined) {
+    appendRange(context, stream, number, MARKER, { timestampMs: 0 })
     return work
   }
   partition.takeOffset()
@@ -164,14 +171,14 @@ export function appendMarker(
 }
 
 /**
- * Appends to a compacted stream or a store. The run has one message, unless the stream was bound to the topic while the
- * messages were held in a Kafka transaction. In that case only the last message is kept, as all have the same key.
+ * Appends to a compacted stream or a store. The range has one message, unless the stream was bound to the topic while
+ * the messages were held in a Kafka transaction. In that case only the last message is kept, as all have the same key.
  */
 function appendCompacted(
   context: ApplyContext,
   stream: Stream,
   partition: Partition,
-  { index, position, count, bytes, envelope }: LoggedRun,
+  { index, position, count, bytes, envelope }: LoggedRange,
   {
     keyWrite = 0,
     ttlMs = Number.POSITIVE_INFINITY,
@@ -181,45 +188,45 @@ function appendCompacted(
 ): void {
   const key = compactionKeyOf(envelope)
   const { kind } = readKeyWrite(keyWrite)
-  const keptMs = kind === 'update' ? partition.latest!.get(key)?.expiresMs : undefined
+  const keptMs = kind === 'update' ? partition.compacted!.get(key)?.expiresMs : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.kind === 'compacted' ? Number.POSITIVE_INFINITY : ttlMs)
   const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
   const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs }
   putCompacted(context, stream, partition, key, value)
 }
 
-export function delay(state: State, stream: Stream, clock: DueTime['clock'], run: DelayedRun): void {
-  const { runs, timer } = stream.delays[clock]
-  runs.put(run)
-  countDelayed(state, stream, run, 1)
-  timersOf(state, clock).setNoLater(timer, run.dueMs)
+export function delay(state: State, stream: Stream, clock: DueTime['clock'], range: DelayedRange): void {
+  const { ranges, timer } = stream.delays[clock]
+  ranges.put(range)
+  countDelayed(state, stream, range, 1)
+  timersOf(state, clock).setNoLater(timer, range.dueMs)
 }
 
-function countDelayed({ streamTotals }: State, stream: Stream, run: DelayedRun, sign: 1 | -1): void {
-  stream.delayed += sign * run.count
-  stream.delayedSums[run.envelope.key === undefined ? 'keyless' : 'keyed'].add(run, sign)
-  streamTotals.delayedRuns += sign
-  streamTotals.delayedBytes += sign * run.bytes
+function countDelayed({ streamTotals }: State, stream: Stream, range: DelayedRange, sign: 1 | -1): void {
+  stream.delayed += sign * range.count
+  stream.delayedSums[range.envelope.key === undefined ? 'keyless' : 'keyed'].add(range, sign)
+  streamTotals.delayedRanges += sign
+  streamTotals.delayedBytes += sign * range.bytes
 }
 
-/** Appends the delayed runs that are due, up to `most` units of work. Returns the amount of work done. */
+/** Appends the delayed ranges that are due, up to `most` units of work. Returns the amount of work done. */
 export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime['clock'], most: number): number {
   const { state } = context
-  const { runs, timer }: StreamDelay = stream.delays[clock]
+  const { ranges, timer }: StreamDelay = stream.delays[clock]
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
   // Expire values before appending, so that the result does not depend on which of the two timers fires first.
-  let appended = stream.latest === undefined ? 0 : expireCompacted(context, stream, most)
+  let appended = stream.compacted === undefined ? 0 : expireCompacted(context, stream, most)
   const marking = [...stream.groups].filter(({ cursor }) => cursor.removedDelayed.size > 0)
-  for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
-    runs.remove(run)
-    countDelayed(state, stream, run, -1)
-    for (const { cursor } of marking) cursor.markDue(run, stream.partitions[run.partition]!.next)
-    appendRun(context, stream, run.partition, run)
+  for (let range = ranges.first; range !== undefined && range.dueMs <= nowMs && appended < most; range = ranges.first) {
+    ranges.remove(range)
+    countDelayed(state, stream, range, -1)
+    for (const { cursor } of marking) cursor.markDue(range, stream.partitions[range.partition]!.next)
+    appendRange(context, stream, range.partition, range)
     // A look-up in sixteen stream groups costs about as much as an append.
     appended += 1 + (marking.length >> 4)
   }
-  if (runs.first === undefined) timersOf(state, clock).stop(timer)
-  else timersOf(state, clock).set(timer, runs.first.dueMs)
+  if (ranges.first === undefined) timersOf(state, clock).stop(timer)
+  else timersOf(state, clock).set(timer, ranges.first.dueMs)
   return appended
 }
 
@@ -230,7 +237,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
 /** Removes the messages that exceed the retention, and schedules the next check. Returns the amount of work done. */
 export function applyRetention(state: State, stream: Stream): number {
   if (stream.kind === 'compacted') state.timers.setNoLater(stream.ageCheck, state.timeMs)
-  if (stream.latest !== undefined) return 1
+  if (stream.compacted !== undefined) return 1
   const { ageMs } = stream.retention
   let oldestMs = Number.POSITIVE_INFINITY
   for (const partition of stream.partitions) {

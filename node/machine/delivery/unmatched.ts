@@ -7,7 +7,7 @@
 import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Stream, StreamGroup } from '../state/state.ts'
-import { RunMatcher } from '../stream/cursor.ts'
+import { RangeMatcher } from '../stream/cursor.ts'
 import { isMarker } from '../stream/tail.ts'
 
 /**
@@ -44,15 +44,15 @@ function checkTail(context: ApplyContext, { stream, cursor }: StreamGroup, numbe
   let offset = Math.max(first, tail.first, cursor.offsetOf(number), unmatched.checkedEnd(number))
   if (offset >= stable) return
   const spansMax = Math.min(UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED / context.state.groups.size)
-  const matcher = new RunMatcher(match)
+  const matcher = new RangeMatcher(match)
   for (let row = tail.numberAt(offset); offset < stable && context.matching > 0 && unmatched.spans < spansMax; row++) {
-    const run = tail.run(row)
-    const end = run.offset + run.count
-    context.matching -= matcher.check(run.envelope.topic)
+    const range = tail.range(row)
+    const end = range.offset + range.count
+    context.matching -= matcher.check(range.envelope.topic)
     // The backlog count already leaves out markers, aborted and removed messages, so they must not be recorded as
     // unmatched too.
     const hasRemoved = removed.countFrom(number, offset) > removed.countFrom(number, end)
-    const isUnmatched = !matcher.isMatch && !isMarker(run) && !partition.isAborted(offset) && !hasRemoved
+    const isUnmatched = !matcher.isMatch && !isMarker(range) && !partition.isAborted(offset) && !hasRemoved
     unmatched.add(number, isUnmatched ? offset : end, end)
     offset = end
   }

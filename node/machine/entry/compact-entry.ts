@@ -10,7 +10,7 @@ import { FrameKind, logHeader, readFrameStamp, viewOf } from '../../../wire/fram
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { isPublishKind } from '../../../wire/frames/publish-header.ts'
 import { settleReports, withReports } from '../../../wire/frames/settle.ts'
-import { holdsRun, type Range, type Ranges } from '../base/ranges.ts'
+import { holdsRange, type Range, type Ranges } from '../base/ranges.ts'
 import {
   encodeEntry,
   markAsCut,
@@ -23,26 +23,26 @@ import {
 import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
 
 /**
- * Returns a copy of the entry with only the messages, errors and reports at the `needed` positions, which are normalized runs.
- * The entry may be compacted already. Returns the input if the copy would be no smaller.
+ * Returns a copy of the entry with only the messages, errors and reports at the `needed` positions, which are
+ * normalized ranges. The entry may be compacted already. Returns the input if the copy would be no smaller.
  */
 export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
   const view = viewOf(data)
   const frames: Uint8Array[] = []
-  for (const [number, runs] of runsByFrame(needed)) {
+  for (const [number, ranges] of rangesByFrame(needed)) {
     const frame = StoredFrame.find(data, view, number)
     if (frame === undefined) continue
     const { at } = frame
     const bytes = data.subarray(at, at + logHeader.length(view, at))
     if (logHeader.kind(view, at) === FrameKind.settle) {
-      frames.push(withNumbers(withNeededReports(bytes, runs), [number]))
+      frames.push(withNumbers(withNeededReports(bytes, ranges), [number]))
       continue
     }
-    if (!isPublishKind(logHeader.kind(view, at)) || needsErrors(frame, runs)) {
+    if (!isPublishKind(logHeader.kind(view, at)) || needsErrors(frame, ranges)) {
       frames.push(withNumbers(bytes, [number]))
       continue
     }
-    const messages = numbersIn(runs).filter((message) => frame.rowOf(message) !== undefined)
+    const messages = numbersIn(ranges).filter((message) => frame.rowOf(message) !== undefined)
     if (messages.length === frame.numbersEnd) {
       frames.push(withNumbers(bytes, [number]))
     } else if (messages.length > 0) {
@@ -64,14 +64,14 @@ function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
 }
 
 /** The numbers of the needed messages in each frame. */
-function runsByFrame(needed: Ranges): Map<number, Range[]> {
+function rangesByFrame(needed: Ranges): Map<number, Range[]> {
   const found = new Map<number, Range[]>()
   for (const [position, count] of needed) {
     const frame = positionFrame(position)
-    const run: Range = [positionMessage(position), count]
-    const runs = found.get(frame)
-    if (runs === undefined) found.set(frame, [run])
-    else runs.push(run)
+    const range: Range = [positionMessage(position), count]
+    const ranges = found.get(frame)
+    if (ranges === undefined) found.set(frame, [range])
+    else ranges.push(range)
   }
   return found
 }
@@ -80,13 +80,13 @@ function runsByFrame(needed: Ranges): Map<number, Range[]> {
 function withNeededReports(frame: Uint8Array, needed: Ranges): Uint8Array {
   const reports = settleReports(viewOf(frame), 0)
   if (reports === undefined || reports.size === 0) return frame
-  const kept = [...reports].filter(([item]) => holdsRun(needed, REPORTS_AT + item))
+  const kept = [...reports].filter(([item]) => holdsRange(needed, REPORTS_AT + item))
   return withReports(frame, new Map(kept), needed[0]![0] >= REPORTS_AT)
 }
 
-function numbersIn(runs: Ranges): number[] {
+function numbersIn(ranges: Ranges): number[] {
   const numbers: number[] = []
-  for (const [first, count] of runs) for (let number = first; number < first + count; number++) numbers.push(number)
+  for (const [first, count] of ranges) for (let number = first; number < first + count; number++) numbers.push(number)
   return numbers
 }
 

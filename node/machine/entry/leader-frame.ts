@@ -1,6 +1,6 @@
 /**
- * The layout of the frames in which a leader proposes messages: fire frames and feed frames. The messages are in the
- * frame, since queues refer to bodies in the log.
+ * The layout of the frames in which a leader proposes messages: fire frames and backfill frames. The messages are in
+ * the frame, since queues refer to bodies in the log.
  *
  *     a publish frame of another kind, which may have no message | f64[] trailer
  *

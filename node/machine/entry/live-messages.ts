@@ -2,7 +2,7 @@
  * The messages that a state refers to, by entry. Compaction retains the entries of these messages, and removes the
  * other messages from them (compact-entry.ts).
  *
- * Adjacent messages are stored as one run of 8 bytes. If messages are published one by one, most entries need only
+ * Adjacent messages are stored as one range of 8 bytes. If messages are published one by one, most entries need only
  * their first message, which costs one bit.
  *
  * The set is built once, from one state, so it supports no removal.
@@ -10,24 +10,24 @@
 
 import { partitionPoint } from '../base/binary-search.ts'
 import { IndexSet } from '../base/index-set.ts'
-import { normalizeRuns, type Range } from '../base/ranges.ts'
+import { normalizeRanges, type Range } from '../base/ranges.ts'
 import type { StreamSegment } from '../base/segment.ts'
 
 /**
- * The number of consecutive log entries whose runs share one page. A page is sorted on the first lookup of one of its
+ * The number of consecutive log entries whose ranges share one page. A page is sorted on the first lookup of one of its
  * entries, so pages must be small.
  */
 const PAGE_ENTRIES = 2 ** 7
 const POSITIONS = 2 ** 32
-/** The longest run of messages that one stored number can encode. It is longer than a frame can be. */
+/** The longest range of messages that one stored number can encode. It is longer than a frame can be. */
 const COUNTS = 2 ** 14
 
 /**
- * The referenced runs of `PAGE_ENTRIES` consecutive log entries. Each run is packed into one number: its entry, its
+ * The referenced ranges of `PAGE_ENTRIES` consecutive log entries. Each range is packed into one number: its entry, its
  * first position, and its message count minus one.
  */
-interface Page {
-  runs: Float64Array
+interface ReferencePage {
+  ranges: Float64Array
   count: number
   isSorted: boolean
 }
@@ -47,7 +47,7 @@ export class LiveMessages {
   readonly #entries = new IndexSet()
   /** The entries whose first message is needed. */
   readonly #firsts = new IndexSet()
-  readonly #pages = new Map<number, Page>()
+  readonly #pages = new Map<number, ReferencePage>()
   #isOfMessages = true
 
   /** The number of entries. */
@@ -82,23 +82,23 @@ export class LiveMessages {
     else {
       const page = this.#pageOf(index)
       for (let done = 0; done < count; done += COUNTS) {
-        this.#addRun(page, index % PAGE_ENTRIES, position + done, Math.min(COUNTS, count - done))
+        this.#addRange(page, index % PAGE_ENTRIES, position + done, Math.min(COUNTS, count - done))
       }
     }
   }
 
-  /** The live messages of the entry, as ascending, disjoint runs of positions. */
+  /** The live messages of the entry, as ascending, disjoint ranges of positions. */
   messages(index: number): readonly Range[] {
     const found: Range[] = this.#firsts.has(index) ? [[0, 1]] : []
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
     if (page === undefined) return found
     const begin = beginningOf(index)
     for (let row = firstRow(page, begin); row < page.count; row++) {
-      const run = page.runs[row]! - begin
-      if (run >= POSITIONS * COUNTS) break
-      found.push([Math.floor(run / COUNTS), countOf(run)])
+      const range = page.ranges[row]! - begin
+      if (range >= POSITIONS * COUNTS) break
+      found.push([Math.floor(range / COUNTS), countOf(range)])
     }
-    return found.length > 1 ? normalizeRuns(found) : found
+    return found.length > 1 ? normalizeRanges(found) : found
   }
 
   /**
@@ -109,61 +109,61 @@ export class LiveMessages {
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
     if (page === undefined) return count
     const begin = beginningOf(index)
-    // Runs overlap if several queues have the same messages. Positions before this one are counted.
+    // Ranges overlap if several queues have the same messages. Positions before this one are counted.
     let counted = count
     for (let row = firstRow(page, begin); row < page.count; row++) {
-      const run = page.runs[row]! - begin
-      if (run >= POSITIONS * COUNTS) break
-      const position = Math.floor(run / COUNTS)
-      const end = position + countOf(run)
+      const range = page.ranges[row]! - begin
+      if (range >= POSITIONS * COUNTS) break
+      const position = Math.floor(range / COUNTS)
+      const end = position + countOf(range)
       count += Math.max(0, end - Math.max(position, counted))
       counted = Math.max(counted, end)
     }
     return count
   }
 
-  #pageOf(index: number): Page {
+  #pageOf(index: number): ReferencePage {
     const number = Math.floor(index / PAGE_ENTRIES)
     const known = this.#pages.get(number)
     if (known !== undefined) return known
-    const page = { runs: new Float64Array(4), count: 0, isSorted: true }
+    const page = { ranges: new Float64Array(4), count: 0, isSorted: true }
     this.#pages.set(number, page)
     return page
   }
 
-  #addRun(page: Page, entry: number, position: number, count: number): void {
-    const run = (entry * POSITIONS + position) * COUNTS + count - 1
-    const last = page.count === 0 ? -1 : page.runs[page.count - 1]!
+  #addRange(page: ReferencePage, entry: number, position: number, count: number): void {
+    const range = (entry * POSITIONS + position) * COUNTS + count - 1
+    const last = page.count === 0 ? -1 : page.ranges[page.count - 1]!
     const lastCount = countOf(last)
-    // Messages are mostly added in order, so a run often extends the previous one.
-    if (last >= 0 && last + lastCount * (COUNTS - 1) + count === run && lastCount + count <= COUNTS) {
-      page.runs[page.count - 1] = last + count
+    // Messages are mostly added in order, so a range often extends the previous one.
+    if (last >= 0 && last + lastCount * (COUNTS - 1) + count === range && lastCount + count <= COUNTS) {
+      page.ranges[page.count - 1] = last + count
       return
     }
-    if (page.count === page.runs.length) {
-      const runs = new Float64Array(2 * page.count)
-      runs.set(page.runs)
-      page.runs = runs
+    if (page.count === page.ranges.length) {
+      const ranges = new Float64Array(2 * page.count)
+      ranges.set(page.ranges)
+      page.ranges = ranges
     }
-    page.runs[page.count++] = run
-    if (run < last) page.isSorted = false
+    page.ranges[page.count++] = range
+    if (range < last) page.isSorted = false
   }
 }
 
-/** Returns the lowest packed number that a run of this log entry can have, from which a search of its page starts. */
+/** Returns the lowest packed number that a range of this log entry can have, from which a search of its page starts. */
 function beginningOf(index: number): number {
   return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
 }
 
-/** The number of messages in a run. `%` is slow for numbers beyond 32 bits. */
-function countOf(run: number): number {
-  return run - Math.floor(run / COUNTS) * COUNTS + 1
+/** The number of messages in a range. `%` is slow for numbers beyond 32 bits. */
+function countOf(range: number): number {
+  return range - Math.floor(range / COUNTS) * COUNTS + 1
 }
 
 /** Sorts the page if necessary, and returns the first row that is not below `value`. */
-function firstRow(page: Page, value: number): number {
-  const { runs } = page
-  if (!page.isSorted) runs.subarray(0, page.count).sort()
+function firstRow(page: ReferencePage, value: number): number {
+  const { ranges } = page
+  if (!page.isSorted) ranges.subarray(0, page.count).sort()
   page.isSorted = true
-  return partitionPoint(page.count, (row) => runs[row]! < value)
+  return partitionPoint(page.count, (row) => ranges[row]! < value)
 }

@@ -15,7 +15,7 @@ import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
-import { appendRun, runsOf } from '../delivery/streams.ts'
+import { appendRange, rangesOf } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
@@ -70,17 +70,17 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   if ('code' in routed) return routed
   const streams = routed.streams?.filter((each) => each !== stream) ?? []
   const others: Route = { ...routed, streams: streams.length > 0 ? streams : undefined }
-  const runs = runsOf(
+  const ranges = rangesOf(
     context,
     frame,
     0,
     count,
-    [stream, ...streams].some(({ latest }) => latest !== undefined),
+    [stream, ...streams].some(({ compacted }) => compacted !== undefined),
   )
   const transaction = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)!.transaction : undefined
   const rejection =
-    capacityRejection(context, session, frame, runs.length, stream, others, batch.partition) ??
-    (transaction && transactionCapacityRejection(state, stream, others, count, runs.length))
+    capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
+    (transaction && transactionCapacityRejection(state, stream, others, count, ranges.length))
   if (rejection !== undefined) return rejection
 
   clearKeyTtl(state, stream)
@@ -92,15 +92,15 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     partition.transactions.add(producer!.id, stored.offset, stored.offset + count)
     state.streamTotals.count(partition, 1)
   }
-  for (let i = 0, number = 0; i < count; i += runs[number++]!.count) {
-    const run = runs[number]!
-    appendRun(context, stream, batch.partition, run, { timestampMs, isTombstone: deletesKey(stream, frame, i) })
-    if (transaction === undefined && isStored(others)) store(context, others, frame, i, run.count, undefined)
-    else state.totals.published += run.count
+  for (let i = 0, number = 0; i < count; i += ranges[number++]!.count) {
+    const range = ranges[number]!
+    appendRange(context, stream, batch.partition, range, { timestampMs, isTombstone: deletesKey(stream, frame, i) })
+    if (transaction === undefined && isStored(others)) store(context, others, frame, i, range.count, undefined)
+    else state.totals.published += range.count
     if (transaction === undefined || !isStored(others)) continue
-    transaction.held.push(run)
+    transaction.held.push(range)
     kafkaOf(state).producers.transactionRows++
-    kafkaOf(state).producers.heldMessages += run.count
+    kafkaOf(state).producers.heldMessages += range.count
   }
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored
@@ -116,8 +116,8 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
 }
 
-function deletesKey({ latest }: Stream, frame: PublishFrame, i: number): boolean {
-  return latest !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
+function deletesKey({ compacted }: Stream, frame: PublishFrame, i: number): boolean {
+  return compacted !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
 }
 
 /** Charges the batch to the entry's routing budget, and checks the limits of all streams and queues that it goes to. */
@@ -125,7 +125,7 @@ function capacityRejection(
   context: ApplyContext,
   session: Session,
   frame: PublishFrame,
-  runs: number,
+  ranges: number,
   stream: Stream,
   others: Route,
   partition: number,
@@ -135,9 +135,9 @@ function capacityRejection(
   const all: Route = { ...others, streams: [stream, ...(others.streams ?? [])], target: stream }
   const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
   const maySplit = queues.length > 0 && (countsBytes(state, queues[0]!) || state.exchanges.useHeaders)
-  const cost = others.cost + (hasKeys || mayBeFull || maySplit ? frame.count : runs) * countOf(all)
+  const cost = others.cost + (hasKeys || mayBeFull || maySplit ? frame.count : ranges) * countOf(all)
   if (cost > ROUTING_PER_ENTRY_MAX) {
-    context.routing -= others.cost + runs
+    context.routing -= others.cost + ranges
     const recipients = `${countOf(all)} queues and streams`
     return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${recipients} of its topic` }
   }
@@ -147,8 +147,8 @@ function capacityRejection(
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
   for (let i = 0; i < frame.count; i++) {
     const rejection =
-      keys.take(all, frame, i, deletesKey(stream, frame, i) ? DELETION : undefined, false) ??
-      capacity.take(others, frame.countedSize(i), false)
+      keys.reserve(all, frame, i, deletesKey(stream, frame, i) ? DELETION : undefined, false) ??
+      capacity.reserve(others, frame.countedSize(i), false)
     if (rejection !== undefined) return rejection
   }
   return undefined
@@ -159,7 +159,7 @@ function transactionCapacityRejection(
   { name, maxKeys }: Stream,
   others: Route,
   count: number,
-  runs: number,
+  ranges: number,
 ): Rejection | undefined {
   const { queues } = others
   if (maxKeys > 0)
@@ -173,7 +173,7 @@ function transactionCapacityRejection(
     return { code: 'LimitExceeded', message: `the open transactions have ${limits.openBatchesMax} batches already` }
   }
   if (openSpans + abortedSpans < limits.abortedBatchesMax)
-    return transactionRowsRejection(state, isStored(others) ? runs : 0)
+    return transactionRowsRejection(state, isStored(others) ? ranges : 0)
   const most = `${limits.abortedBatchesMax} batches of aborted transactions`
   return { code: 'LimitExceeded', message: `the streams hold ${most}; delete their older messages` }
 }

@@ -4,7 +4,7 @@
  */
 
 import { DETACHED_DROPPED_MAX, UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
-import { holdsRun, intersectRuns, type Ranges } from '../base/ranges.ts'
+import { holdsRange, intersectRanges, type Ranges } from '../base/ranges.ts'
 import { Timer } from '../base/timers.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { forgetRequest } from '../delivery/detached.ts'
@@ -148,7 +148,7 @@ export function updateCredit(state: State, consumer: Consumer): void {
 export function startReturn(state: State, consumer: Consumer, held: Ranges, loss: Loss): void {
   if (consumer.open.size === 0) return
   if (consumer.held !== undefined) {
-    consumer.held = intersectRuns(consumer.held, held)
+    consumer.held = intersectRanges(consumer.held, held)
     return
   }
   consumer.held = held
@@ -181,7 +181,7 @@ export function finishReturn(context: ApplyContext, consumer: Consumer): number 
   const how = { why: 'returned', dueMs: 0, fault: consumer.hasCrashed ? 'crash' : 'none', isByRule: false } as const
   for (let row = open.startRow; row < end; row++) {
     const first = row
-    while (row < end && open.isOpen(row) && !holdsRun(held, open.deliveryAt(row))) row++
+    while (row < end && open.isOpen(row) && !holdsRange(held, open.deliveryAt(row))) row++
     if (row > first) requeueDelivered(context, consumer, first, row, how)
   }
   consumer.held = undefined
@@ -206,7 +206,7 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
   const work = scanWork(state, consumer)
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
   const held = state.rules.countsFailures ? consumer.held : undefined
-  const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
+  const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRange(held, open.deliveryAt(row)))
   const forcedFailureRow = forcedFailureRowOf(consumer)
   let nextMs = Number.POSITIVE_INFINITY
   let hasTimedOut = false
@@ -217,7 +217,7 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
     hasTimedOut ||= row > first
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
-  // Suspend only after all rows are processed, since a restored replica may group the rows into other runs.
+  // Suspend only after all rows are processed, since a restored replica may group the rows into other ranges.
   if (hasTimedOut) suspend(context, consumer)
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)

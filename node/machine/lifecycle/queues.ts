@@ -121,22 +121,22 @@ export function deleteQueue(state: State, queue: Queue): void {
 
 /** Drops the messages that are not in flight. Returns how many were ready, and how many were delayed. */
 export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
-  const { ready, suspects, unrouted } = queue.backlog
+  const { ready, possiblePoison, unrouted } = queue.backlog
   const delayed = queue.backlog.delayed - unrouted
-  state.totals.dropped += ready + suspects + delayed
+  state.totals.dropped += ready + possiblePoison + delayed
   state.walked += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
   queue.backlog.clear()
   if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
   else state.timers.stop(queue.release)
   state.clockTimers.stop(queue.schedule)
   afterPurge(state, queue)
-  return { ready: ready + suspects, delayed }
+  return { ready: ready + possiblePoison, delayed }
 }
 
 /** Drops the messages that are neither in flight nor delayed. */
 export function purgeReady(state: State, queue: Queue): void {
   const { backlog } = queue
-  state.totals.dropped += backlog.ready + backlog.suspects
+  state.totals.dropped += backlog.ready + backlog.possiblePoison
   state.walked += backlog.keyRows
   backlog.clearReady()
   afterPurge(state, queue)

@@ -3,7 +3,7 @@
  * a push would.
  */
 import { limits } from '../../../wire/limits.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue } from '../state/state.ts'
@@ -14,7 +14,7 @@ import { createQueue } from './queues.ts'
  * Call it if the dead letter's source queue is missing. Returns undefined if that queue was not created by a push, or
  * if a limit or the user's quota prevents its creation.
  */
-export function recreateList(context: ApplyContext, letter: MessageRun | undefined, user: string): Queue | undefined {
+export function recreateList(context: ApplyContext, letter: MessageRange | undefined, user: string): Queue | undefined {
   const { state } = context
   const record = letter?.metadata?.deaths[0]
   if (record?.pushedAt === undefined || state.streams.has(record.queue) || context.spareIds <= 0) return undefined

@@ -3,7 +3,7 @@
  * replaces entries that were never applied on this node, so their effects were never performed here.
  */
 
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import { type Batch, type Deliver, deliverEffect, describeRows, emptyBatch } from '../delivery/dispatch.ts'
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
@@ -73,13 +73,13 @@ export function* openDeliveries(to: Attachment, consumer: Consumer): IterableIte
   let batch: Batch | undefined
   for (let row = open.startRow; row < open.endRow; row++) {
     const delivery = open.deliveryAt(row)
-    if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) continue
+    if (!open.isOpen(row) || (held !== undefined && !holdsRange(held, delivery))) continue
     if (batch && (delivery !== batch.firstDelivery + batch.indexes.length || batch.indexes.length === ROWS_MAX)) {
       yield deliverEffect(to, batch)
       batch = undefined
     }
     batch ??= emptyBatch(consumer, delivery)
-    const { index, position, attempts, metadata } = open.runAt(row, row + 1)
+    const { index, position, attempts, metadata } = open.rangeAt(row, row + 1)
     if (metadata !== undefined) describeRows(batch, metadata, 1)
     batch.indexes.push(index)
     batch.positions.push(position)

@@ -9,7 +9,7 @@
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { NODES_MAX, OPENINGS_REMEMBERED_MAX } from '../base/constants.ts'
-import { normalizeRuns, type Range } from '../base/ranges.ts'
+import { normalizeRanges, type Range } from '../base/ranges.ts'
 import { releaseRole } from '../delivery/dispatch.ts'
 import { unsuspend } from '../delivery/suspension.ts'
 import { clearListenerCache, stopListening } from '../routing/responders.ts'
@@ -180,9 +180,9 @@ export function endGrace(state: State, session: Session): void {
 function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
   const all: HeldDeliveries[] = []
   for (const { id, kept, open } of session.consumers.values()) {
-    const runs: Range[] = []
-    for (const delivery of kept) if (open.deadlineAt(open.lowerBound(delivery)) > timeMs) runs.push([delivery, 1])
-    if (runs.length > 0) all.push({ consumer: id, runs })
+    const ranges: Range[] = []
+    for (const delivery of kept) if (open.deadlineAt(open.lowerBound(delivery)) > timeMs) ranges.push([delivery, 1])
+    if (ranges.length > 0) all.push({ consumer: id, runs: ranges })
   }
   return all
 }
@@ -302,14 +302,14 @@ function attachTo(context: ApplyContext, session: Session, boot: BootState): voi
 
 function returnAllBut(state: State, session: Session, held: readonly HeldDeliveries[], loss: Loss): void {
   const heldBy = new Map<number, Range[]>()
-  for (const { consumer, runs } of held) {
+  for (const { consumer, runs: ranges } of held) {
     const known = heldBy.get(consumer) ?? []
     heldBy.set(consumer, known)
-    for (const run of runs) known.push(run)
+    for (const range of ranges) known.push(range)
   }
   for (const consumer of session.consumers.values()) {
     if (!consumer.queue.deleted) {
-      startReturn(state, consumer, normalizeRuns(heldBy.get(consumer.id) ?? []), loss)
+      startReturn(state, consumer, normalizeRanges(heldBy.get(consumer.id) ?? []), loss)
     }
   }
 }

@@ -4,10 +4,10 @@
  * its client looks it up again.
  */
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import { type Found, messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import { expire } from '../delivery/dead-letters.ts'
 import { endReservation, watchRemoval } from '../delivery/dispatch.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
@@ -19,8 +19,8 @@ import { updateCredit } from './consumers.ts'
 /** A message that was found in a queue, with the state that it is in. The object is valid until the queue changes. */
 export type Located =
   /** `retrying`: it was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
-  | ({ readonly is: 'ready' | 'suspect' | 'retrying' | 'pending' } & Found)
-  | { readonly is: 'in-flight'; readonly run: MessageRun; readonly consumer: Consumer; readonly row: number }
+  | ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' } & Found)
+  | { readonly is: 'in-flight'; readonly range: MessageRange; readonly consumer: Consumer; readonly row: number }
 
 export function locate(queue: Queue, handle: MessageHandle): Located | undefined {
   const { index, position, orderIndex = 0, orderNumber = 0 } = handle
@@ -39,12 +39,12 @@ export function locate(queue: Queue, handle: MessageHandle): Located | undefined
  * Finds the message among the consumer's unacked deliveries. A delivery that is being requeued is not found, since it
  * is neither in flight nor ready.
  */
-function heldBy(consumer: Consumer, wanted: MessageRun): Located | undefined {
+function heldBy(consumer: Consumer, wanted: MessageRange): Located | undefined {
   const { open, held } = consumer
   for (let row = open.startRow; row < open.endRow; row++) {
-    if (!open.hasAt(row, wanted) || (held !== undefined && !holdsRun(held, open.deliveryAt(row)))) continue
-    const run = messageIn(open.runAt(row, row + 1), wanted)
-    if (run !== undefined) return { is: 'in-flight', run, consumer, row }
+    if (!open.hasAt(row, wanted) || (held !== undefined && !holdsRange(held, open.deliveryAt(row)))) continue
+    const range = messageIn(open.rangeAt(row, row + 1), wanted)
+    if (range !== undefined) return { is: 'in-flight', range, consumer, row }
   }
   return undefined
 }
@@ -69,7 +69,7 @@ export function removeMessage(context: ApplyContext, queue: Queue, message: Loca
 /** Takes a message that is not in flight out of the queue. The caller updates the totals. */
 export function removeWaiting(state: State, queue: Queue, message: Exclude<Located, { is: 'in-flight' }>): void {
   message.remove()
-  if (message.is === 'suspect' || message.is === 'retrying') queue.backlog.release(message.run.metadata, 1)
+  if (message.is === 'possiblePoison' || message.is === 'retrying') queue.backlog.release(message.range.metadata, 1)
   afterChange(state, queue)
 }
 
@@ -79,7 +79,7 @@ export function removeInFlight(context: ApplyContext, queue: Queue): void {
     const { open } = consumer
     while (open.size > 0) {
       const row = open.startRow
-      removeMessage(context, queue, { is: 'in-flight', run: open.runAt(row, row + 1), consumer, row })
+      removeMessage(context, queue, { is: 'in-flight', range: open.rangeAt(row, row + 1), consumer, row })
     }
   }
 }
@@ -88,19 +88,19 @@ export function removeInFlight(context: ApplyContext, queue: Queue): void {
 export function promoteMessage(context: ApplyContext, queue: Queue, message: Located): boolean {
   if (message.is !== 'pending' && message.is !== 'retrying') return false
   message.remove()
-  if (message.is === 'pending') enqueueDelayed(context, queue, message.run)
-  else endRetryDelay(context, queue, message.run)
+  if (message.is === 'pending') enqueueDelayed(context, queue, message.range)
+  else endRetryDelay(context, queue, message.range)
   afterChange(context.state, queue)
   return true
 }
 
 /** Requeues messages that have waited for their retry, unless they have expired meanwhile. */
-export function endRetryDelay(context: ApplyContext, queue: Queue, run: MessageRun): void {
+export function endRetryDelay(context: ApplyContext, queue: Queue, range: MessageRange): void {
   const { backlog } = queue
-  if (backlog.expiresMsOf(run.metadata) <= context.state.timeMs) {
-    backlog.release(run.metadata, run.count)
-    expire(context, queue, run)
-  } else backlog.requeue(run)
+  if (backlog.expiresMsOf(range.metadata) <= context.state.timeMs) {
+    backlog.release(range.metadata, range.count)
+    expire(context, queue, range)
+  } else backlog.requeue(range)
 }
 
 /**
@@ -108,7 +108,7 @@ export function endRetryDelay(context: ApplyContext, queue: Queue, run: MessageR
  */
 function afterChange(state: State, queue: Queue): void {
   const { backlog, release, schedule } = queue
-  if (backlog.suspects === 0) endReservation(state, queue)
+  if (backlog.possiblePoison === 0) endReservation(state, queue)
   if (backlog.dueMs === Number.POSITIVE_INFINITY) state.timers.stop(release)
   else state.timers.set(release, backlog.dueMs)
   if (backlog.scheduledMs === Number.POSITIVE_INFINITY) state.clockTimers.stop(schedule)

@@ -17,8 +17,9 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
     return offset < partition.next && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
   }
   const { index, position, dueMs, isByClock } = unread
-  const { first } = stream.delays[isByClock ? 'wall' : 'machine'].runs
-  // Delayed runs leave the heap in sorted order. So the message is still delayed unless it sorts before the first run.
+  const { first } = stream.delays[isByClock ? 'wall' : 'machine'].ranges
+  // Delayed ranges leave the heap in sorted order. So the message is still delayed unless it sorts before the first
+  // range.
   const isDelayed =
     first !== undefined && (dueMs - first.dueMs || index - first.index || position - first.position) >= 0
   return isDelayed && !cursor.removedDelayed.has(index, position)

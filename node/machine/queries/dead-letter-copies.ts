@@ -1,5 +1,5 @@
 /** The dead letters that the leader should copy into a stream next. */
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import type { State } from '../state/state.ts'
 
 export interface CopyPlan {
@@ -7,8 +7,8 @@ export interface CopyPlan {
   readonly stream: number
   /** The names of the stream's groups. */
   readonly groups: ReadonlySet<string>
-  /** The dead letters to copy into the stream, oldest first. Each run has one message. */
-  readonly letters: readonly MessageRun[]
+  /** The dead letters to copy into the stream, oldest first. Each range has one message. */
+  readonly letters: readonly MessageRange[]
 }
 
 export function planCopies({ streamDeadLetters }: State, id: number, most: number): CopyPlan | undefined {

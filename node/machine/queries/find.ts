@@ -5,9 +5,9 @@
 import type { FoundCopy } from '../../../wire/frames/session.ts'
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
-import { holdsRun, type Ranges } from '../base/ranges.ts'
+import { holdsRange, type Ranges } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { type LogPositions, ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
@@ -21,10 +21,11 @@ export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
 }
 
 /**
- * A run of messages of one queue. `describe` returns their state, and is called only if the run has a wanted message.
+ * A range of messages of one queue. `describe` returns their state, and is called only if the range has a wanted
+ * message.
  */
 interface Row {
-  readonly run: MessageRun
+  readonly range: MessageRange
   readonly describe: () => Pick<MessageCopy, 'state'> & Partial<MessageCopy>
 }
 
@@ -33,14 +34,14 @@ const waiting = () => ({ state: 'waiting' }) as const
 /** Finds the copies of the wanted messages in all queues. Yields after each time slice. */
 export function* findCopies(state: State, wanted: LogPositions): Generator<undefined, MessageCopy[]> {
   const copies: MessageCopy[] = []
-  yield* visitRows(state, (queue, { run, describe }) => {
-    const positions = wanted.get(run.index)
+  yield* visitRows(state, (queue, { range, describe }) => {
+    const positions = wanted.get(range.index)
     if (positions === undefined) return
     for (const position of positions) {
-      if (position < run.position || position >= run.position + run.count) continue
-      const { attempts, metadata } = run
+      if (position < range.position || position >= range.position + range.count) continue
+      const { attempts, metadata } = range
       const about = { isDead: metadata?.isDead ?? false, deaths: metadata?.deaths ?? [] }
-      copies.push({ queue: queue.name, index: run.index, position, attempt: attempts + 1, ...about, ...describe() })
+      copies.push({ queue: queue.name, index: range.index, position, attempt: attempts + 1, ...about, ...describe() })
     }
   })
   return copies
@@ -50,9 +51,9 @@ export function* findCopies(state: State, wanted: LogPositions): Generator<undef
  * Returns the indexes of the log entries that may have backfilled messages which are still in a queue, ascending. Such
  * messages have explicit order keys, unlike those that a publish has enqueued.
  */
-export function* findFedEntries(state: State): Generator<undefined, Float64Array> {
+export function* findBackfilledEntries(state: State): Generator<undefined, Float64Array> {
   const indexes = new Set<number>()
-  yield* visitRows(state, (_, { run }) => run.orderIndex > 0 && indexes.add(run.index))
+  yield* visitRows(state, (_, { range }) => range.orderIndex > 0 && indexes.add(range.index))
   return Float64Array.from(indexes).sort()
 }
 
@@ -82,18 +83,18 @@ function holders({ consumers, work }: State): Consumer[] {
 }
 
 function* waitingRows(state: State, backlog: CapturedBacklog): Generator<Row> {
-  const { lists, suspects, keyed, delayed, pending, scheduled } = backlog
+  const { lists, possiblePoison, keyed, delayed, pending, scheduled } = backlog
   for (const list of [...lists.map(({ ready }) => ready), keyed]) {
-    while (list !== undefined && list.left > 0) yield { run: list.next(), describe: waiting }
+    while (list !== undefined && list.left > 0) yield { range: list.next(), describe: waiting }
   }
-  for (const heap of [...lists.map(({ returned }) => returned), ...suspects]) {
-    for (const { run } of heap?.rows() ?? []) yield { run, describe: waiting }
+  for (const heap of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
+    for (const { range } of heap?.rows() ?? []) yield { range, describe: waiting }
   }
   const until = (untilMs: number) => () => ({ state: 'delayed', untilMs }) as const
   for (const heap of [delayed, pending]) {
-    for (const { run, dueMs } of heap?.rows() ?? []) yield { run, describe: until(wallOf(state, dueMs)) }
+    for (const { range, dueMs } of heap?.rows() ?? []) yield { range, describe: until(wallOf(state, dueMs)) }
   }
-  for (const { run, dueMs } of scheduled?.rows() ?? []) yield { run, describe: until(dueMs) }
+  for (const { range, dueMs } of scheduled?.rows() ?? []) yield { range, describe: until(dueMs) }
 }
 
 function* heldRows(
@@ -104,9 +105,9 @@ function* heldRows(
 ): Generator<Row> {
   for (let row = open.startRow; row < open.endRow; row++) {
     if (!open.isOpen(row)) continue
-    const run = open.runAt(row, row + 1)
-    const isHeld = held === undefined || holdsRun(held, open.deliveryAt(row))
-    yield { run, describe: isHeld ? () => holdingAt(state, consumer, open, row) : waiting }
+    const range = open.rangeAt(row, row + 1)
+    const isHeld = held === undefined || holdsRange(held, open.deliveryAt(row))
+    yield { range, describe: isHeld ? () => holdingAt(state, consumer, open, row) : waiting }
   }
 }
 
@@ -115,7 +116,7 @@ function holdingAt(state: State, { id, session }: Consumer, open: UnackedDeliver
   const startMs = open.startAt(row)
   return {
     state: 'held',
-    attempt: open.runAt(row, row + 1).attempts,
+    attempt: open.rangeAt(row, row + 1).attempts,
     consumer: id,
     client: session.name,
     ...(node !== undefined && { node }),

@@ -1,14 +1,14 @@
 /** Read-only views of stream groups: their lag, and what the leader must backfill next. */
 import type { GroupStats } from '../../../wire/model/stream.ts'
-import { feedSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
-import { feedSizeForMoves } from '../delivery/redrive.ts'
-import type { Feed } from '../entry/feed-frame.ts'
+import { backfillSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
+import { backfillSizeForMoves } from '../delivery/redrive.ts'
+import type { Backfill } from '../entry/backfill-frame.ts'
 import type { Queue, State, StreamGroup } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams/streams.ts'
 
 /** The backlog that every tool shows: the ready messages, and for a group also the unread ones. */
 export function readyIn({ backlog, group }: Queue): number {
-  return backlog.ready + backlog.suspects + (group === undefined ? 0 : sumOf(unreadByPartition(group)))
+  return backlog.ready + backlog.possiblePoison + (group === undefined ? 0 : sumOf(unreadByPartition(group)))
 }
 
 /**
@@ -77,14 +77,14 @@ export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
  * Describes which messages the leader should next read from a segment file and propose for a stream group. `from` is
  * the group's cursor, and the read begins at `offset`; retention has removed the messages in between.
  */
-export interface FeedPlan extends Pick<Feed, 'queue' | 'revision' | 'from'>, SealedRange {
+export interface BackfillPlan extends Pick<Backfill, 'queue' | 'revision' | 'from'>, SealedRange {
   readonly match: readonly string[]
   /** How many messages the group has room for. */
   readonly room: number
 }
 
-export function planFeed(state: State, group: StreamGroup): FeedPlan | undefined {
-  const room = feedSizeOf(state, group) || feedSizeForMoves(state, group)
+export function planBackfill(state: State, group: StreamGroup): BackfillPlan | undefined {
+  const room = backfillSizeOf(state, group) || backfillSizeForMoves(state, group)
   if (room === 0) return undefined
   const { queue, stream, cursor } = group
   const { revision, match } = cursor

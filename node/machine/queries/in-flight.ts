@@ -1,6 +1,6 @@
 /** Lists the in-flight messages of a queue, with their consumers, delivery times and deadlines. */
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
@@ -55,12 +55,12 @@ function startOf({ consumer, row }: Row): number {
 
 /** Whether the delivery is unacked and not being requeued. */
 function isHeld({ held }: Consumer, open: UnackedDeliveries, row: number): boolean {
-  return open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
+  return open.isOpen(row) && (held === undefined || holdsRange(held, open.deliveryAt(row)))
 }
 
 function holdingOf(state: State, { consumer, row }: Row): InFlightMessage {
   const { id, open, session } = consumer
-  const { index, position, attempts } = open.runAt(row, row + 1)
+  const { index, position, attempts } = open.rangeAt(row, row + 1)
   const node = currentAttachment(session)?.node
   const startMs = open.startAt(row)
   return {

@@ -1,6 +1,6 @@
 /** The jobs of a queue that keeps results: those that run, and those that have ended. */
 import type { JobRow } from '../../../wire/model/job.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import type { JobId, JobResult, ReportedValue } from '../state/results.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
@@ -66,7 +66,7 @@ export class QueueJobs {
       for (const [delivery, { session, sequence, progress: value }] of jobs ?? []) {
         if (found.length >= most) return found
         if (id !== undefined && (id.sequence !== sequence || id.session !== session)) continue
-        if (held !== undefined && !holdsRun(held, delivery)) continue
+        if (held !== undefined && !holdsRange(held, delivery)) continue
         const row = open.lowerBound(delivery)
         const wallMs = wallOf(this.#state, open.startAt(row) || this.#state.timeMs)
         found.push({ session, sequence, state: 'running', attempt: open.attemptAt(row), wallMs, value })

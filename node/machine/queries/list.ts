@@ -5,9 +5,9 @@
  */
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { levelOf } from '../backlog/backlog.ts'
-import { enqueuedAt, type MessageRun, numberOf, partOf } from '../backlog/order-key.ts'
+import { enqueuedAt, type MessageRange, numberOf, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import type { Queue, State } from '../state/state.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
 import { delayedCopy, delayedLists, heldCopy, type QueuedCopy, ROWS_PER_SLICE, readyCopy } from './queued-messages.ts'
@@ -44,23 +44,23 @@ export function* listCopies(
 }
 
 function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
-  const { lists, suspects, keyed } = backlog.capture()
-  const rankOf = (run: MessageRun) => -levelOf(run.metadata)
-  const offer = (run: MessageRun) => (fits(run, filter) ? page.offerRun(rankOf(run), run, readyCopy) : 0)
+  const { lists, possiblePoison, keyed } = backlog.capture()
+  const rankOf = (range: MessageRange) => -levelOf(range.metadata)
+  const offer = (range: MessageRange) => (fits(range, filter) ? page.offerRange(rankOf(range), range, readyCopy) : 0)
   for (const { returned, ready } of lists) {
     if (returned !== undefined) yield* listSorted(returned, page, rankOf, offer)
-    ready?.skipWhile((run) => page.isPassed(rankOf(run), run))
+    ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
     for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
-      const run = ready.next()
+      const range = ready.next()
       // Within one list, the filter gives the same result for all messages that were never delivered.
-      if (!fits(run, filter)) break
-      offered += offer(run)
+      if (!fits(range, filter)) break
+      offered += offer(range)
       if (page.isSliceOver()) yield
     }
   }
-  for (const messages of suspects) {
-    for (const { run } of messages.rows()) {
-      offer(run)
+  for (const messages of possiblePoison) {
+    for (const { range } of messages.rows()) {
+      offer(range)
       if (page.isSliceOver()) yield
     }
   }
@@ -79,28 +79,28 @@ function* listDelayed(
   filter: DeadLetterFilter = {},
 ): Generator<undefined> {
   for (const { messages, isByClock, isOwn } of delayedLists(backlog.captureDelayed())) {
-    const rankOf = (_run: MessageRun, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)
-    yield* listSorted(messages, page, rankOf, (run, dueMs) => {
-      if (!isOwn(run) || !fits(run, filter)) return 0
+    const rankOf = (_range: MessageRange, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)
+    yield* listSorted(messages, page, rankOf, (range, dueMs) => {
+      if (!isOwn(range) || !fits(range, filter)) return 0
       const untilMs = isByClock ? dueMs : wallOf(state, dueMs)
-      return page.offerRun(rankOf(run, dueMs), run, (message) => delayedCopy(message, dueMs, untilMs))
+      return page.offerRange(rankOf(range, dueMs), range, (message) => delayedCopy(message, dueMs, untilMs))
     })
   }
 }
 
 /**
- * Offers the runs of a sorted list to the page until it has enough. `offer` returns how many messages of a run come
+ * Offers the ranges of a sorted list to the page until it has enough. `offer` returns how many messages of a range come
  * after the cursor.
  */
 function* listSorted(
   messages: SortedMessages,
   page: ListPage,
-  rankOf: (run: MessageRun, dueMs: number) => number,
-  offer: (run: MessageRun, dueMs: number) => number,
+  rankOf: (range: MessageRange, dueMs: number) => number,
+  offer: (range: MessageRange, dueMs: number) => number,
 ): Generator<undefined> {
   let offered = 0
-  for (const heap of messages.heapsFrom((run, dueMs) => page.isPassed(rankOf(run, dueMs), run))) {
-    for (let row = 0; row < heap.rowCount; row++) offered += offer(heap.runAt(row), heap.dueAt(row))
+  for (const heap of messages.heapsFrom((range, dueMs) => page.isPassed(rankOf(range, dueMs), range))) {
+    for (let row = 0; row < heap.rowCount; row++) offered += offer(heap.rangeAt(row), heap.dueAt(row))
     if (page.isSliceOver(heap.rowCount)) yield
     if (offered >= page.most) return
   }
@@ -112,8 +112,8 @@ function* listHeld(state: State, queue: Queue, page: ListPage, filter: DeadLette
     // The deliveries of a consumer are in the order of their starts.
     for (let row = open.startRow, offered = 0; row < open.endRow && offered < page.most; row++) {
       const [startMs, delivery] = [open.startAt(row), open.deliveryAt(row)]
-      if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) continue
-      if (!page.isAfterCursor(startMs, id, delivery) || !fits(open.runAt(row, row + 1), filter)) continue
+      if (!open.isOpen(row) || (held !== undefined && !holdsRange(held, delivery))) continue
+      if (!page.isAfterCursor(startMs, id, delivery) || !fits(open.rangeAt(row, row + 1), filter)) continue
       if (page.admits(startMs, id, delivery)) page.add(startMs, id, delivery, heldCopy(state, consumer, open, row))
       offered++
     }
@@ -166,9 +166,9 @@ class ListPage {
     return (rank - after[0] || major - after[1]) >= 0 && (rank - last[0] || major - last[1]) <= 0
   }
 
-  /** Whether no message of the run comes after the cursor. */
-  isPassed(rank: number, run: MessageRun): boolean {
-    return !this.isAfterCursor(rank, enqueuedAt(run), numberOf(run) + run.count - 1)
+  /** Whether no message of the range comes after the cursor. */
+  isPassed(rank: number, range: MessageRange): boolean {
+    return !this.isAfterCursor(rank, enqueuedAt(range), numberOf(range) + range.count - 1)
   }
 
   /** Whether a message after the cursor may be on the page, as far as is known yet. */
@@ -176,16 +176,16 @@ class ListPage {
     return compare(rank, major, minor, this.#last) < 0
   }
 
-  /** Adds the messages of the run that may be on the page. Returns the number of those that come after the cursor. */
-  offerRun(rank: number, run: MessageRun, describe: (message: MessageRun) => QueuedCopy): number {
-    if (this.isPassed(rank, run)) return 0
-    const major = enqueuedAt(run)
-    const first = numberOf(run)
+  /** Adds the messages of the range that may be on the page. Returns the number of those that come after the cursor. */
+  offerRange(rank: number, range: MessageRange, describe: (message: MessageRange) => QueuedCopy): number {
+    if (this.isPassed(rank, range)) return 0
+    const major = enqueuedAt(range)
+    const first = numberOf(range)
     const from = this.isAfterCursor(rank, major, first) ? 0 : this.#after[2] - first + 1
-    for (let i = from; i < run.count && this.admits(rank, major, first + i); i++) {
-      this.#push({ cursor: [rank, major, first + i, this.offsetMs], describe: () => describe(partOf(run, i, 1)) })
+    for (let i = from; i < range.count && this.admits(rank, major, first + i); i++) {
+      this.#push({ cursor: [rank, major, first + i, this.offsetMs], describe: () => describe(partOf(range, i, 1)) })
     }
-    return run.count - from
+    return range.count - from
   }
 
   add(rank: number, major: number, minor: number, copy: QueuedCopy): void {

@@ -5,7 +5,7 @@ import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { planRows } from './streams/keys.ts'
-import { planRuns, type ReadPlan } from './streams/streams.ts'
+import { planRanges, type ReadPlan } from './streams/streams.ts'
 
 export class PartitionView {
   readonly #stream: Stream
@@ -24,9 +24,9 @@ export class PartitionView {
 
   /** In a compacted partition, not every offset from `first` on has a message. */
   get offsets(): PartitionOffsets {
-    const { latest, stable, next } = this.#partition
-    const endsWithDeletion = this.#stream.maxBytes > 0 || (latest !== undefined && latest.completeFrom >= stable)
-    return { first: (latest ?? this.#partition).first, stable, next, endsWithDeletion }
+    const { compacted, stable, next } = this.#partition
+    const endsWithDeletion = this.#stream.maxBytes > 0 || (compacted !== undefined && compacted.completeFrom >= stable)
+    return { first: (compacted ?? this.#partition).first, stable, next, endsWithDeletion }
   }
 
   /**
@@ -36,7 +36,7 @@ export class PartitionView {
   *latestTimestamp(): Generator<undefined, number> {
     let latestMs = this.#partition.timestampMs ?? 0
     let scanned = 0
-    for (const row of this.#partition.latest?.rows.from(0) ?? []) {
+    for (const row of this.#partition.compacted?.rows.from(0) ?? []) {
       latestMs = Math.max(latestMs, row.timestampMs)
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
@@ -48,10 +48,10 @@ export class PartitionView {
    * compacted partition it scans, and yields after each time slice.
    */
   *findTimestamp(timestampMs: number): Generator<undefined, number | StreamSegment> {
-    const { latest, next } = this.#partition
-    if (latest === undefined) return this.#partition.findTimestamp(timestampMs)
+    const { compacted, next } = this.#partition
+    if (compacted === undefined) return this.#partition.findTimestamp(timestampMs)
     let scanned = 0
-    for (const row of latest.rows.from(latest.first)) {
+    for (const row of compacted.rows.from(compacted.first)) {
       if (row.timestampMs >= timestampMs) return row.offset
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
@@ -68,14 +68,15 @@ export class PartitionView {
     bytesMax: number,
     countMax: number,
     withAborted: boolean,
-  ): Pick<ReadPlan, 'runs' | 'sealed'> {
+  ): Pick<ReadPlan, 'ranges' | 'sealed'> {
     const partition = this.#number
     const wanted = { partition, offset, end }
-    if (this.#partition.latest === undefined) return planRuns(this.#stream, [wanted], bytesMax, countMax, withAborted)
+    if (this.#partition.compacted === undefined)
+      return planRanges(this.#stream, [wanted], bytesMax, countMax, withAborted)
     const planned = planRows(this.#stream, wanted, bytesMax, countMax, (row) => {
       if (!withAborted && this.#partition.isAborted(row.offset)) return undefined
       return row.index === 0 ? 'tombstone' : 'message'
     })
-    return { runs: [...planned.runs, { partition, offset: planned.end, count: 0, index: 0, position: 0 }] }
+    return { ranges: [...planned.ranges, { partition, offset: planned.end, count: 0, index: 0, position: 0 }] }
   }
 }

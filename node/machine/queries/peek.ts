@@ -1,7 +1,7 @@
 /** Returns the first ready messages of a queue without taking them. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
-import { byOrder, type MessageRun } from '../backlog/order-key.ts'
+import { byOrder, type MessageRange } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 
 /**
@@ -26,49 +26,49 @@ export interface DeadLetterFilter {
 
 /** Returns the `most` oldest ready messages that match the filter. Messages whose delay is not over are left out. */
 export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
-  return rowsOf(oldestRuns(queue, most, filter), most)
+  return rowsOf(oldestRanges(queue, most, filter), most)
 }
 
 /**
- * Returns runs that begin with the `most` oldest ready messages that match `filter`, oldest first. The result may
+ * Returns ranges that begin with the `most` oldest ready messages that match `filter`, oldest first. The result may
  * contain further messages, possibly with gaps, so the caller must stop after `most`.
  */
-export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
-  const { lists, suspects } = backlog.capture()
-  const runs: MessageRun[] = []
+export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRange[] {
+  const { lists, possiblePoison } = backlog.capture()
+  const ranges: MessageRange[] = []
   const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.capture() ?? []
-  const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...suspects]
+  const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...possiblePoison]
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
-      const run = heap.take()
-      if (!fits(run, filter)) continue
-      runs.push(run)
+      const range = heap.take()
+      if (!fits(range, filter)) continue
+      ranges.push(range)
       left--
     }
   }
   for (const { ready } of lists) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
-      const run = ready.next()
+      const range = ready.next()
       // Within one list, the filter gives the same result for all messages that were never delivered.
-      if (!fits(run, filter)) break
-      runs.push(run)
-      left -= run.count
+      if (!fits(range, filter)) break
+      ranges.push(range)
+      left -= range.count
     }
   }
-  for (const run of backlog.longestKeyed(most)) if (!run.metadata!.isDead && fits(run, filter)) runs.push(run)
-  return runs.sort(byOrder)
+  for (const range of backlog.longestKeyed(most)) if (!range.metadata!.isDead && fits(range, filter)) ranges.push(range)
+  return ranges.sort(byOrder)
 }
 
-export function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
+export function fits({ metadata }: MessageRange, { origin, reason, isVisible }: DeadLetterFilter): boolean {
   const record = metadata?.isDead ? metadata.deaths[0] : undefined
   if (isVisible !== undefined && (record === undefined || !isVisible(record))) return false
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
 }
 
-function rowsOf(runs: readonly MessageRun[], most: number): PeekedMessages {
+function rowsOf(ranges: readonly MessageRange[], most: number): PeekedMessages {
   const rows = { indexes: [] as number[], positions: [] as number[], attempts: [] as number[] }
   const deaths: (readonly DeadLetterRecord[] | undefined)[] = []
-  for (const { index, position, count, attempts, metadata } of runs) {
+  for (const { index, position, count, attempts, metadata } of ranges) {
     for (let i = 0; i < count && deaths.length < most; i++) {
       rows.indexes.push(index)
       rows.positions.push(position + i)

@@ -1,5 +1,5 @@
 /** A view of one queue, for listings of all queues. */
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 import { oldestMsOf, readyIn } from './groups.ts'
 import { countPresent } from './stats.ts'
@@ -80,8 +80,10 @@ export class QueueView {
 
   /** The oldest ready message that the queue itself holds. */
   get oldest(): OldestMessage | undefined {
-    const { oldest, firstSuspect } = this.#queue.backlog
-    const [first, second] = [oldest, firstSuspect].map((run) => (run === undefined ? undefined : beginningOf(run)))
+    const { oldest, firstPossiblePoison } = this.#queue.backlog
+    const [first, second] = [oldest, firstPossiblePoison].map((range) =>
+      range === undefined ? undefined : beginningOf(range),
+    )
     return second === undefined || (first !== undefined && first.index <= second.index) ? first : second
   }
 }
@@ -97,7 +99,7 @@ export interface OldestMessage {
 }
 
 /** A dead letter's age counts from its dead-lettering, and that of any other message from its publish. */
-function beginningOf({ index, orderIndex, metadata }: MessageRun): OldestMessage {
+function beginningOf({ index, orderIndex, metadata }: MessageRange): OldestMessage {
   const record = metadata?.isDead ? metadata.deaths[0] : undefined
   return record === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: record.wallMs }
 }

@@ -2,10 +2,10 @@
 import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import { type CapturedBacklog, type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
-import { type MessageRun, partOf } from '../backlog/order-key.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import { isUnread } from '../lifecycle/unread-messages.ts'
 import {
   type Consumer,
@@ -16,7 +16,7 @@ import {
   type StreamGroup,
 } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
-import type { DelayedRun } from '../stream/delayed-runs.ts'
+import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
 import { wallOf } from './stats.ts'
 
@@ -31,25 +31,25 @@ export interface QueuedCopy extends Pick<QueuedMessage, StateFields | 'handle' |
   readonly lastError: ErrorLocation | undefined
 }
 
-/** Describes the first message of a run of ready messages, for listings and lookups. */
-export function readyCopy(run: MessageRun): QueuedCopy {
-  const { attempts, metadata } = run
+/** Describes the first message of a range of ready messages, for listings and lookups. */
+export function readyCopy(range: MessageRange): QueuedCopy {
+  const { attempts, metadata } = range
   const { isDead = false, failures = 0, deaths = [], lastError } = metadata ?? {}
-  return { state: 'ready', handle: handleOf(run), attempt: attempts + 1, isDead, failures, deaths, lastError }
+  return { state: 'ready', handle: handleOf(range), attempt: attempts + 1, isDead, failures, deaths, lastError }
 }
 
 /**
  * Describes a delayed message. `dueMs` is the due time by which its list is sorted, and `untilMs` is that time by the
  * wall clock.
  */
-export function delayedCopy(run: MessageRun, dueMs: number, untilMs: number): QueuedCopy {
-  const copy = readyCopy(run)
+export function delayedCopy(range: MessageRange, dueMs: number, untilMs: number): QueuedCopy {
+  const copy = readyCopy(range)
   return { ...copy, state: 'delayed', handle: { ...copy.handle, dueMs }, untilMs: Math.round(untilMs) }
 }
 
 /** Describes a message in flight. `open` has the consumer's deliveries, or is a capture of them. */
 export function heldCopy(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number): QueuedCopy {
-  const copy = readyCopy(open.runAt(row, row + 1))
+  const copy = readyCopy(open.rangeAt(row, row + 1))
   const node = currentAttachment(session)?.node
   const startMs = open.startAt(row)
   return {
@@ -71,16 +71,17 @@ export interface DelayedList {
   /** True: its due times are those of the wall clock. False: machine times. */
   readonly isByClock: boolean
   /**
-   * Whether the run's messages belong to this queue. It is false for dead letters that only wait in the list until they
-   * are routed to other queues.
+   * Whether the range's messages belong to this queue. It is false for dead letters that only wait in the list until
+   * they are routed to other queues.
    */
-  readonly isOwn: (run: MessageRun) => boolean
+  readonly isOwn: (range: MessageRange) => boolean
 }
 
 export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): DelayedList[] {
   const lists: DelayedList[] = []
   if (delayed !== undefined) lists.push({ messages: delayed, isByClock: false, isOwn: () => true })
-  if (pending !== undefined) lists.push({ messages: pending, isByClock: false, isOwn: (run) => !run.metadata?.isDead })
+  if (pending !== undefined)
+    lists.push({ messages: pending, isByClock: false, isOwn: (range) => !range.metadata?.isDead })
   if (scheduled !== undefined) lists.push({ messages: scheduled, isByClock: true, isOwn: () => true })
   return lists
 }
@@ -89,10 +90,10 @@ export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): 
 export type LogPositions = ReadonlyMap<number, readonly number[]>
 
 /**
- * A callback that a scan of a queue calls for each run. It calls `describe` for those messages of the run that it
+ * A callback that a scan of a queue calls for each range. It calls `describe` for those messages of the range that it
  * wants.
  */
-type Visitor = (run: MessageRun, describe: (message: MessageRun) => QueuedCopy) => void
+type Visitor = (range: MessageRange, describe: (message: MessageRange) => QueuedCopy) => void
 
 /** Finds the copies of these messages in the queue, as of the first call of `next`. Yields after each time slice. */
 export function* locateCopies(
@@ -102,12 +103,12 @@ export function* locateCopies(
   filter: DeadLetterFilter = {},
 ): Generator<undefined, QueuedCopy[]> {
   const copies: QueuedCopy[] = []
-  const visit: Visitor = (run, describe) => {
-    const positions = wanted.get(run.index)
+  const visit: Visitor = (range, describe) => {
+    const positions = wanted.get(range.index)
     if (positions === undefined) return
     for (const position of positions) {
-      const from = position - run.position
-      if (from >= 0 && from < run.count && fits(run, filter)) copies.push(describe(partOf(run, from, 1)))
+      const from = position - range.position
+      if (from >= 0 && from < range.count && fits(range, filter)) copies.push(describe(partOf(range, from, 1)))
     }
   }
   yield* visitQueue(state, queue, (index) => wanted.has(index), visit)
@@ -115,10 +116,10 @@ export function* locateCopies(
 }
 
 /**
- * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyFed` leaves
- * out the messages without explicit order keys, which cannot be from a backfill.
+ * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyBackfilled`
+ * leaves out the messages without explicit order keys, which cannot be from a backfill.
  */
-export function* entriesOf(state: State, queue: Queue, onlyFed = false): Generator<undefined, Float64Array> {
+export function* entriesOf(state: State, queue: Queue, onlyBackfilled = false): Generator<undefined, Float64Array> {
   const indexes: number[] = []
   const note = (index: number) => {
     if (index !== indexes.at(-1)) indexes.push(index)
@@ -127,13 +128,13 @@ export function* entriesOf(state: State, queue: Queue, onlyFed = false): Generat
   yield* visitQueue(
     state,
     queue,
-    (index) => onlyFed || note(index),
-    (run) => (!onlyFed || run.orderIndex > 0) && note(run.index),
+    (index) => onlyBackfilled || note(index),
+    (range) => (!onlyBackfilled || range.orderIndex > 0) && note(range.index),
   )
   return Float64Array.from(indexes).sort()
 }
 
-/** Visits the runs of the queue in all states. It may skip those whose entries fail the test. */
+/** Visits the ranges of the queue in all states. It may skip those whose entries fail the test. */
 function* visitQueue(
   state: State,
   queue: Queue,
@@ -149,8 +150,8 @@ function* visitQueue(
   for (const { consumer, open, held } of holders) {
     for (let row = open.startRow; row < open.endRow; row++) {
       if (!open.isOpen(row)) continue
-      const isHeld = held === undefined || holdsRun(held, open.deliveryAt(row))
-      visit(open.runAt(row, row + 1), isHeld ? () => heldCopy(state, consumer, open, row) : readyCopy)
+      const isHeld = held === undefined || holdsRange(held, open.deliveryAt(row))
+      visit(open.rangeAt(row, row + 1), isHeld ? () => heldCopy(state, consumer, open, row) : readyCopy)
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
@@ -162,7 +163,7 @@ function* visitWaiting(
   test: (index: number) => boolean,
   visit: Visitor,
 ): Generator<undefined> {
-  const { lists, suspects, keyed } = backlog
+  const { lists, possiblePoison, keyed } = backlog
   const offsetMs = wallOf(state, 0)
   let scanned = 0
   for (const { ready } of lists) {
@@ -171,16 +172,16 @@ function* visitWaiting(
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
-  if (keyed !== undefined) yield* keyed.visitAll(test, (run) => visit(run, readyCopy), ROWS_PER_SLICE)
-  for (const messages of [...lists.map(({ returned }) => returned), ...suspects]) {
-    for (const { run } of messages?.rows() ?? []) {
-      visit(run, readyCopy)
+  if (keyed !== undefined) yield* keyed.visitAll(test, (range) => visit(range, readyCopy), ROWS_PER_SLICE)
+  for (const messages of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
+    for (const { range } of messages?.rows() ?? []) {
+      visit(range, readyCopy)
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
   for (const { messages, isByClock, isOwn } of delayedLists(backlog)) {
-    for (const { run, dueMs } of messages.rows()) {
-      if (isOwn(run)) visit(run, (message) => delayedCopy(message, dueMs, isByClock ? dueMs : dueMs + offsetMs))
+    for (const { range, dueMs } of messages.rows()) {
+      if (isOwn(range)) visit(range, (message) => delayedCopy(message, dueMs, isByClock ? dueMs : dueMs + offsetMs))
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
@@ -194,8 +195,8 @@ export interface UnreadCopy {
   readonly untilMs?: number
 }
 
-/** The delayed runs of a stream, by their log indexes. */
-export type DelayedByIndex = Map<number, { readonly run: DelayedRun; readonly isByClock: boolean }[]>
+/** The delayed ranges of a stream, by their log indexes. */
+export type DelayedByIndex = Map<number, { readonly range: DelayedRange; readonly isByClock: boolean }[]>
 
 /** Returns the view for the group with this name, or for all groups of the stream with this name. */
 export function unreadViewOf(state: State, kind: 'group' | 'stream', name: string): UnreadView | undefined {
@@ -232,15 +233,15 @@ export class UnreadView {
     return { first: Math.max(partition.first, recent, slowest), end: partition.next }
   }
 
-  /** Collects the delayed runs from this log index on. Yields after each time slice. */
+  /** Collects the delayed ranges from this log index on. Yields after each time slice. */
   *delayed(sinceIndex: number): Generator<undefined, DelayedByIndex> {
     const byIndex: DelayedByIndex = new Map()
-    for (const [clock, { runs }] of Object.entries(this.#stream.delays)) {
-      for (const [i, run] of runs.toArray().entries()) {
+    for (const [clock, { ranges }] of Object.entries(this.#stream.delays)) {
+      for (const [i, range] of ranges.toArray().entries()) {
         if (i % ROWS_PER_SLICE === 0) yield
-        if (run.index < sinceIndex) continue
-        if (!byIndex.has(run.index)) byIndex.set(run.index, [])
-        byIndex.get(run.index)!.push({ run, isByClock: clock === 'wall' })
+        if (range.index < sinceIndex) continue
+        if (!byIndex.has(range.index)) byIndex.set(range.index, [])
+        byIndex.get(range.index)!.push({ range, isByClock: clock === 'wall' })
       }
     }
     return byIndex

@@ -117,7 +117,7 @@ function redriveStats({
 
 /** The numbers of consumers and of ready messages, without the unread ones of a group. */
 export function countsOf(queue: Queue): { readonly ready: number; readonly consumers: number } {
-  return { ready: queue.backlog.ready + queue.backlog.suspects, consumers: countPresent(queue) }
+  return { ready: queue.backlog.ready + queue.backlog.possiblePoison, consumers: countPresent(queue) }
 }
 
 /** Counts the consumers whose clients are connected, or will soon be again. */

@@ -53,7 +53,7 @@ export class RedisView {
       return this.#state.queues.get(name)!.group === undefined ? 'an exclusive queue' : "the queue of a stream's group"
     }
     if (stream.kind === 'compacted') return 'a compacted stream'
-    return stream.latest === undefined
+    return stream.compacted === undefined
       ? `a stream with ${stream.partitions.length} partitions`
       : "a store or a stream with the retention 'latest'"
   }
@@ -86,7 +86,7 @@ export class RedisView {
   /** An upper bound of the number of keys. */
   get size(): number {
     const { queues, streams } = this.#state
-    return queues.size + streams.size + (storeOf(this.#state)?.latest?.values ?? 0)
+    return queues.size + streams.size + (storeOf(this.#state)?.compacted?.values ?? 0)
   }
 
   /**
@@ -97,7 +97,7 @@ export class RedisView {
     const state = this.#state
     const names = new Set<string>()
     let scanned = 0
-    for (const all of [state.queues.keys(), state.streams.keys(), storeOf(state)?.latest?.rows.from(0) ?? []]) {
+    for (const all of [state.queues.keys(), state.streams.keys(), storeOf(state)?.compacted?.rows.from(0) ?? []]) {
       for (const each of all) {
         const name = typeof each === 'string' ? each : each.key
         if (test(name)) names.add(name)

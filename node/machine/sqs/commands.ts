@@ -12,7 +12,7 @@ import { receivedRows, requestKey } from '../delivery/detached.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
-import { isHeld, reportAcknowledgement, settleRun } from '../lifecycle/settle-run.ts'
+import { isHeld, reportAcknowledgement, settleRange } from '../lifecycle/settle-range.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { waitingReceivesOf } from '../state/consumer-ring.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
@@ -43,11 +43,13 @@ export const receiveMessage = onQueue((context, queue, session, fields) => {
 })
 
 function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
-  const { takesPerQueueMax, takesMax } = limits
-  if (queue.receives >= takesPerQueueMax) {
-    return limitExceeded(`${takesPerQueueMax} receives from the queue '${queue.name}' wait or hold messages already`)
+  const { receivesPerQueueMax, receivesMax } = limits
+  if (queue.receives >= receivesPerQueueMax) {
+    return limitExceeded(`${receivesPerQueueMax} receives from the queue '${queue.name}' wait or hold messages already`)
   }
-  return detached.consumers.size >= takesMax ? limitExceeded(`${takesMax} receives hold messages already`) : undefined
+  return detached.consumers.size >= receivesMax
+    ? limitExceeded(`${receivesMax} receives hold messages already`)
+    : undefined
 }
 
 /**
@@ -57,7 +59,7 @@ function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
 function repeatReceive(context: ApplyContext, session: Session, previous: Consumer, ms: number): CommandResult {
   const { size: count } = previous.open
   const item = { consumer: previous.id, firstDelivery: 1, count, outcome: SettleOutcome.extended, ms, error: 0 }
-  settleRun(context, previous, item, [])
+  settleRange(context, previous, item, [])
   context.state.walked += count
   const [to, consumer] = [currentAttachment(session)!, context.generateId()]
   context.afterOutcome = [
@@ -135,5 +137,5 @@ function isSettlement(value: Value): boolean {
 function repeatedReceive({ receivesByRequest, timeMs }: State, queue: Queue, requestId: string): Consumer | undefined {
   const receive = receivesByRequest.get(requestKey(queue, requestId))
   if (receive === undefined || receive.open.size !== receive.nextDelivery - 1) return undefined
-  return timeMs < receive.open.startAt(receive.open.startRow) + limits.takeRepeatMs ? receive : undefined
+  return timeMs < receive.open.startAt(receive.open.startRow) + limits.receiveRepeatMs ? receive : undefined
 }

@@ -10,13 +10,13 @@ import { type DetachedSettlement, Unsettled } from '../../../wire/model/detached
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
 import { withSqsReceive } from '../backlog/message-metadata.ts'
-import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { deadLetterQueue } from '../delivery/dead-letters.ts'
 import { copyId, forgetRequest, indexDelivery } from '../delivery/detached.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
-import { settleRun } from '../lifecycle/settle-run.ts'
+import { settleRange } from '../lifecycle/settle-range.ts'
 import { type Located, locate, removeWaiting } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
@@ -41,7 +41,7 @@ export function settleOpen(
   const isExtension = action === 'extend'
   if (isExtension) forgetRequest(context.state, receive)
   const item = { consumer: receive.id, firstDelivery: delivery, count: 1, outcome: outcomes[action], error: 0 }
-  settleRun(context, receive, { ...item, ms: isExtension ? ms : 0 }, [])
+  settleRange(context, receive, { ...item, ms: isExtension ? ms : 0 }, [])
 }
 
 /**
@@ -59,11 +59,11 @@ export function settleLate(
   state.walked += SINGLE_MESSAGE_WORK
   if (!state.rules.settlesLate) return deleteMessageByLatestReceipt(state, queue, settlement)
   const mayBeLate = action === 'ackLate' || (late === true && (action === 'extend' || action === 'release'))
-  const wanted = runOf(message)
+  const wanted = rangeOf(message)
   const id = copyId(queue, wanted)
-  const found = inSqsReceive(queue, id, (run) => messageIn(run, wanted) !== undefined) ?? locate(queue, message)
+  const found = inSqsReceive(queue, id, (range) => messageIn(range, wanted) !== undefined) ?? locate(queue, message)
   if (found === undefined) return settleDeadLetter(context, queue, id, settlement, mayBeLate)
-  if (!mayBeLate || found.run.attempts < attempt) return Unsettled.requeued
+  if (!mayBeLate || found.range.attempts < attempt) return Unsettled.requeued
   if (found.is === 'in-flight') {
     const { consumer, row } = found
     return consumer.isSqsReceive
@@ -85,7 +85,7 @@ function deleteMessageByLatestReceipt(
 ): Unsettled | undefined {
   const found = locate(queue, message)
   if (found === undefined) return Unsettled.gone
-  const isLatest = found.is !== 'in-flight' && found.run.attempts === attempt
+  const isLatest = found.is !== 'in-flight' && found.range.attempts === attempt
   return action === 'ackLate' && isLatest ? deleteWaitingMessage(state, queue, found) : Unsettled.requeued
 }
 
@@ -105,12 +105,12 @@ function settleDeadLetter(
   const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
   const forStream = stream && state.streamDeadLetters.withSource(stream.id, id)
   const inQueue = forStream === undefined ? findDeadLetter(state, source, id) : undefined
-  const run = forStream ?? inQueue?.found.run
-  if (run?.index !== settlement.message.index || run.position !== settlement.message.position) return Unsettled.gone
+  const range = forStream ?? inQueue?.found.range
+  if (range?.index !== settlement.message.index || range.position !== settlement.message.position) return Unsettled.gone
   if (!mayBeLate) return Unsettled.requeued
   if (settlement.action !== 'ackLate') return undefined
   if (inQueue === undefined) {
-    state.streamDeadLetters.withdraw(stream!.id, run)
+    state.streamDeadLetters.withdraw(stream!.id, range)
     // The leader may have proposed to copy this dead letter into the stream, and be waiting for that entry. This effect
     // makes it look at the stream's dead letters again.
     context.effects.push({ type: 'feedable', queue: stream!.id })
@@ -132,7 +132,7 @@ function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue
     const ready = queue.backlog.sqsDeadLetters?.bySourceId.get(id)
     const found = ready
       ? locate(queue, handleOf(ready))
-      : inSqsReceive(queue, id, (run) => run.metadata!.source?.id === id)
+      : inSqsReceive(queue, id, (range) => range.metadata!.source?.id === id)
     if (found !== undefined) return { queue, found }
   }
   return undefined
@@ -156,15 +156,15 @@ function changeMessageVisibilityLate(
   most: number,
 ): Unsettled | undefined {
   const { state } = context
-  const isAtLimit = queue.receives >= limits.takesPerQueueMax || state.detached.consumers.size >= limits.takesMax
-  if (isAtLimit || message.is === 'suspect' || queue.policy?.singleActive === true) return Unsettled.requeued
+  const isAtLimit = queue.receives >= limits.receivesPerQueueMax || state.detached.consumers.size >= limits.receivesMax
+  if (isAtLimit || message.is === 'possiblePoison' || queue.policy?.singleActive === true) return Unsettled.requeued
   const receive = receiveOfCommand(context, queue, most)
-  const metadata = withSqsReceive(message.run.metadata, state.wallMs)
-  const run = withMetadata(message.run, { ...metadata, failures: Math.max(0, metadata.failures - 1) })
-  queue.backlog.hold(run)
+  const metadata = withSqsReceive(message.range.metadata, state.wallMs)
+  const range = withMetadata(message.range, { ...metadata, failures: Math.max(0, metadata.failures - 1) })
+  queue.backlog.hold(range)
   removeWaiting(state, queue, message)
-  receive.open.add(receive.nextDelivery++, run, run.attempts, state.timeMs + ms, state.timeMs)
-  indexDelivery(receive, run)
+  receive.open.add(receive.nextDelivery++, range, range.attempts, state.timeMs + ms, state.timeMs)
+  indexDelivery(receive, range)
   state.detached.open++
   queue.unsettled++
   state.timers.setNoLater(receive.visibility, state.timeMs + ms)
@@ -185,17 +185,21 @@ function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Co
 }
 
 /** Looks up the SQS receive that holds the message with this id, and returns its delivery that passes `isWanted`. */
-function inSqsReceive({ sqsReceives }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
+function inSqsReceive(
+  { sqsReceives }: Queue,
+  id: string,
+  isWanted: (range: MessageRange) => boolean,
+): Located | undefined {
   const consumer = sqsReceives?.holders.get(id)
   if (consumer === undefined) return undefined
   const { open } = consumer
   for (let row = open.startRow; row < open.endRow; row++) {
-    const run = open.isOpen(row) ? open.runAt(row, row + 1) : undefined
-    if (run !== undefined && isWanted(run)) return { is: 'in-flight', run, consumer, row }
+    const range = open.isOpen(row) ? open.rangeAt(row, row + 1) : undefined
+    if (range !== undefined && isWanted(range)) return { is: 'in-flight', range, consumer, row }
   }
   return undefined
 }
 
-function runOf({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRun {
+function rangeOf({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
   return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
 }

@@ -4,7 +4,7 @@
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
-import { enqueuedNumber, type MessageRun } from '../backlog/order-key.ts'
+import { enqueuedNumber, type MessageRange } from '../backlog/order-key.ts'
 import {
   ASSIGNMENTS_PER_ENTRY_MAX,
   COMMAND_WORK_PER_ENTRY_MAX,
@@ -61,7 +61,7 @@ export class ApplyContext {
   deaths: Map<DeathReason, number> | undefined
   /** Remaining budget for deferred work and timers. May go below 0 by one unit. */
   work = WORK_PER_ENTRY_MAX
-  /** Remaining routing budget for publishes. May go below 0 by one run. */
+  /** Remaining routing budget for publishes. May go below 0 by one range. */
   routing = ROUTING_PER_ENTRY_MAX
   /** Remaining routing budget for republished dead letters. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
@@ -82,7 +82,7 @@ export class ApplyContext {
   /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
   zeroTtlQueues: Set<Queue> | undefined
   /** Publishes of this frame that full queues have rejected, and that become dead letters at its end. Mostly undefined. */
-  refused: { readonly queue: Queue; readonly run: MessageRun }[] | undefined
+  refused: { readonly queue: Queue; readonly range: MessageRange }[] | undefined
   /**
    * The last outcome that reports stream offsets, and the number of its first message in the frame (apply/receipts.ts).
    */
@@ -198,7 +198,7 @@ export class ApplyContext {
    * Reserves order keys for `count` messages that are enqueued other than by a publish, and returns the first. They
    * sort after all messages enqueued so far. With a count of 0 it returns the key that the next such message gets.
    */
-  nextOrderKey(count: number): Pick<MessageRun, 'orderIndex' | 'orderNumber'> {
+  nextOrderKey(count: number): Pick<MessageRange, 'orderIndex' | 'orderNumber'> {
     const orderNumber = enqueuedNumber(this.frame, this.#enqueued)
     this.#enqueued += count
     return { orderIndex: this.index, orderNumber }

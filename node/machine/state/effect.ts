@@ -19,14 +19,14 @@ import type { Tail } from '../stream/tail.ts'
 import type { JobResult } from './results.ts'
 
 /**
- * These runs of a stream have been sealed and have left the state. Every node must append them to the segment file.
+ * These ranges of a stream have been sealed and have left the state. Every node must append them to the segment file.
  * They fill the pages that `segment` has beyond those of `before`.
  */
 export interface Seal {
   readonly type: 'seal'
   readonly before: StreamSegment
   readonly segment: StreamSegment
-  readonly runs: Tail
+  readonly ranges: Tail
 }
 
 /** The receiver of a session's effects: the attachment that was current when the entry was applied. */

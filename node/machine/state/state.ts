@@ -28,7 +28,7 @@ import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
-import { type DelayedRun, DelayedSum, delayedRuns } from '../stream/delayed-runs.ts'
+import { type DelayedRange, DelayedSum, delayedRanges } from '../stream/delayed-ranges.ts'
 import { KeyOffsets } from '../stream/key-offsets.ts'
 import type { Partition } from '../stream/partition.ts'
 import { StreamTotals } from '../stream/totals.ts'
@@ -547,7 +547,7 @@ export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
  * that fires when the first of them is due.
  */
 export interface StreamDelay {
-  readonly runs: Heap<DelayedRun>
+  readonly ranges: Heap<DelayedRange>
   readonly timer: Timer<Due>
 }
 
@@ -607,8 +607,8 @@ export class Stream {
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
   /** The messages of the first partition if the stream is compacted (the retention 'latest'). Otherwise undefined. */
-  get latest(): CompactedMessages | undefined {
-    return this.partitions[0]?.latest
+  get compacted(): CompactedMessages | undefined {
+    return this.partitions[0]?.compacted
   }
 
   constructor(id: number, name: string, creator: string, retention: Retention) {
@@ -618,7 +618,7 @@ export class Stream {
     this.retention = retention
     this.ageCheck = timerFor({ type: 'streamAge', stream: this }, id)
     const delayBy = (clock: keyof Stream['delays']) => {
-      return { runs: delayedRuns(), timer: timerFor({ type: 'streamDelay', stream: this, clock }, id) }
+      return { ranges: delayedRanges(), timer: timerFor({ type: 'streamDelay', stream: this, clock }, id) }
     }
     this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
   }
@@ -631,7 +631,7 @@ export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): voi
   stream.maxKeys = maxKeys
   stream.maxBytes = maxBytes
   stream.kind = maxBytes > 0 ? 'store' : 'keyed'
-  if (maxBytes > 0) stream.partitions[0]!.latest ??= new CompactedMessages()
+  if (maxBytes > 0) stream.partitions[0]!.compacted ??= new CompactedMessages()
   else stream.keys ??= new KeyOffsets()
 }
 
@@ -643,8 +643,8 @@ export function setCompacted(stream: Stream, isCompacted: boolean): void {
   if (stream.kind === 'store' || stream.kind === 'keyed') return
   stream.kind = isCompacted ? 'compacted' : 'plain'
   for (const partition of stream.partitions) {
-    if (isCompacted) partition.latest ??= Object.assign(new CompactedMessages(), { first: partition.first })
-    else partition.latest = undefined
+    if (isCompacted) partition.compacted ??= Object.assign(new CompactedMessages(), { first: partition.first })
+    else partition.compacted = undefined
   }
 }
 

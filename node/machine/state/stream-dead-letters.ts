@@ -1,12 +1,12 @@
 /** The dead letters that wait for the leader to copy them into streams (apply/dead-letter-copy.ts). */
-import type { MessageRun } from '../backlog/order-key.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import { SortedMessages } from '../backlog/sorted-messages.ts'
 
 interface Waiting<Stream> {
   readonly stream: Stream
   readonly messages: SortedMessages
   /** The dead letters whose last failure was in an SQS receive, by the id of their `source`. */
-  readonly bySourceId: Map<string, MessageRun>
+  readonly bySourceId: Map<string, MessageRange>
 }
 
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
@@ -30,36 +30,36 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     return this.#lists.get(id)
   }
 
-  add(stream: Stream, run: MessageRun): void {
+  add(stream: Stream, range: MessageRange): void {
     const waiting = this.#lists.get(stream.id) ?? { stream, messages: new SortedMessages(), bySourceId: new Map() }
     this.#lists.set(stream.id, waiting)
-    waiting.messages.push(0, run)
-    const sourceId = run.metadata?.source?.id
-    if (sourceId) waiting.bySourceId.set(sourceId, run)
-    this.#count += run.count
+    waiting.messages.push(0, range)
+    const sourceId = range.metadata?.source?.id
+    if (sourceId) waiting.bySourceId.set(sourceId, range)
+    this.#count += range.count
   }
 
   /** Takes the oldest dead letter that waits for the stream with this id. There must be one. */
-  take(id: number): MessageRun {
+  take(id: number): MessageRange {
     return this.#removed(id, this.#lists.get(id)!.messages.take())
   }
 
-  withSource(id: number, sourceId: string): MessageRun | undefined {
+  withSource(id: number, sourceId: string): MessageRange | undefined {
     return this.#lists.get(id)?.bySourceId.get(sourceId)
   }
 
   /** Removes a dead letter that `withSource` has found. */
-  withdraw(id: number, run: MessageRun): void {
-    this.#lists.get(id)!.messages.find(run, 0)!.remove()
-    this.#removed(id, run)
+  withdraw(id: number, range: MessageRange): void {
+    this.#lists.get(id)!.messages.find(range, 0)!.remove()
+    this.#removed(id, range)
   }
 
-  #removed(id: number, run: MessageRun): MessageRun {
+  #removed(id: number, range: MessageRange): MessageRange {
     const { messages, bySourceId } = this.#lists.get(id)!
-    bySourceId.delete(run.metadata?.source?.id ?? '')
+    bySourceId.delete(range.metadata?.source?.id ?? '')
     if (messages.length === 0) this.#lists.delete(id)
     this.#count--
-    return run
+    return range
   }
 
   clear(id: number): void {

@@ -1,7 +1,7 @@
 /** How far a stream group has read the messages of its stream into its queue. Each such read is called a refill. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
-import type { DelayedRun } from './delayed-runs.ts'
+import type { DelayedRange } from './delayed-ranges.ts'
 import { UnmatchedOffsets } from './unmatched.ts'
 
 export class Cursor {
@@ -17,8 +17,8 @@ export class Cursor {
   turn = 0
   /** When the first message of the last refill was stored, by the wall clock. */
   takenMs = 0
-  /** The machine time at which a backfill (a feed frame) last moved the cursor. */
-  fedMs = 0
+  /** The machine time at which a backfill (a backfill frame) last moved the cursor. */
+  backfilledMs = 0
   /** The number of messages in the queue's backlog after the last refill, and an estimate of their size. */
   heldCount = 0
   heldBytes = 0
@@ -47,7 +47,7 @@ export class Cursor {
    * were removed from this group during the delay are known only by their log positions (`removedDelayed`). This
    * records their offsets instead (`removed`), so that the group skips them.
    */
-  markDue({ index, position, count, partition }: DelayedRun, offset: number): void {
+  markDue({ index, position, count, partition }: DelayedRange, offset: number): void {
     for (const removed of this.removedDelayed.take(index, position, position + count)) {
       this.removed.add(partition, offset + removed - position)
     }
@@ -69,8 +69,8 @@ export function matchesAny(patterns: readonly string[], topic: string): boolean 
   return patterns.length === 0 || patterns.some((pattern) => topicMatches(pattern, topic))
 }
 
-/** Matches the topics of consecutive runs. A run with the topic of the previous one needs no new comparison. */
-export class RunMatcher {
+/** Matches the topics of consecutive ranges. A range with the topic of the previous one needs no new comparison. */
+export class RangeMatcher {
   /** Whether the last checked topic matches. */
   isMatch = false
   readonly #patterns: readonly string[]

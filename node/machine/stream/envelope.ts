@@ -1,4 +1,4 @@
-/** The metadata that a stream stores with a message. All messages of a run (see tail.ts) share one envelope. */
+/** The metadata that a stream stores with a message. All messages of a range (see tail.ts) share one envelope. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
@@ -15,8 +15,8 @@ export interface Envelope {
 }
 
 /** Returns a message's Redis stream id. Without `idBase`, the id consists of the storage time and the offset. */
-export function idAt(run: { readonly envelope: Envelope; readonly wallMs: number }, offset: number): bigint {
-  return (run.envelope.idBase ?? idAtTime(run.wallMs)) + BigInt(offset)
+export function idAt(range: { readonly envelope: Envelope; readonly wallMs: number }, offset: number): bigint {
+  return (range.envelope.idBase ?? idAtTime(range.wallMs)) + BigInt(offset)
 }
 
 export function envelopeOf(published: PublishFrame, i: number): Envelope {

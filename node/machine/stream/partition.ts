@@ -1,6 +1,6 @@
 /**
  * One partition of a stream: the offsets from `first` (inclusive) to `next` (exclusive). The older messages are in
- * segment files, and the newer ones in the tail (tail.ts). A segment or a run is kept whole until `first` has passed
+ * segment files, and the newer ones in the tail (tail.ts). A segment or a range is kept whole until `first` has passed
  * its end.
  *
  * Because of Kafka transactions, a partition has several end offsets. All protocols get them from this class: `stable`,
@@ -11,7 +11,7 @@ import { partitionPoint } from '../base/binary-search.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import type { CompactedMessages } from './compacted.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
-import { type LoggedRun, Tail } from './tail.ts'
+import { type LoggedRange, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
 /**
@@ -21,7 +21,7 @@ import { PartitionTransactions } from './transactions.ts'
 const ERASED_SPANS_KEPT = 128
 
 /**
- * The oldest segment or run: the machine time of its last message, from which its age counts, and the wall-clock time
+ * The oldest segment or range: the machine time of its last message, from which its age counts, and the wall-clock time
  * of its first message.
  */
 interface OldestPart {
@@ -35,7 +35,7 @@ export class Partition {
    * The messages of a compacted stream or a store (retention 'latest'). If this is set, there are no segments, and the
    * tail is empty and only counts the offsets.
    */
-  latest: CompactedMessages | undefined
+  compacted: CompactedMessages | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
@@ -59,7 +59,7 @@ export class Partition {
   #sealedBytes = 0
   #pages = 0
 
-  /** `tailFirst` is the offset that the next appended run gets. */
+  /** `tailFirst` is the offset that the next appended range gets. */
   constructor(tailFirst = 0, first = tailFirst) {
     this.tail = new Tail(tailFirst)
     this.#first = first
@@ -79,7 +79,7 @@ export class Partition {
    */
   get stable(): number {
     const firstOpen = this.#transactions?.firstOpen ?? this.next
-    return Math.min(this.next, Math.max(this.latest?.first ?? this.#first, firstOpen))
+    return Math.min(this.next, Math.max(this.compacted?.first ?? this.#first, firstOpen))
   }
 
   /** The offset after the newest message that can be read now, or the oldest offset if there is no such message. */
@@ -127,7 +127,7 @@ export class Partition {
    * or if the partition is compacted.
    */
   oldestMsFrom(offset: number): number {
-    const count = this.latest === undefined ? this.countFrom(offset) : 0
+    const count = this.compacted === undefined ? this.countFrom(offset) : 0
     return count === 0 ? Number.POSITIVE_INFINITY : this.wallMsAt(this.offsetLeaving(count - 1) - 1)
   }
 
@@ -149,7 +149,7 @@ export class Partition {
   }
 
   get #oldestOffset(): number {
-    return this.latest === undefined ? this.#first : (this.latest.rows.first?.offset ?? this.next)
+    return this.compacted === undefined ? this.#first : (this.compacted.rows.first?.offset ?? this.next)
   }
 
   /** Returns the lowest offset at or after which at most `count` confirmed messages remain. */
@@ -181,7 +181,7 @@ export class Partition {
     return this.#transactions?.aborted.length ?? 0
   }
 
-  /** Whether the message belongs to an aborted transaction. All messages of a run have the same answer. */
+  /** Whether the message belongs to an aborted transaction. All messages of a range have the same answer. */
   isAborted(offset: number): boolean {
     return this.#transactions?.isAborted(offset) === true
   }
@@ -231,7 +231,7 @@ export class Partition {
   /** The Redis stream id of the last message, or 0 if there is none. */
   get highestId(): bigint {
     const { tail, next, lastId } = this
-    const wallMs = lastId === undefined && (tail.runs > 0 ? tail.lastWallMs : this.#segments.at(-1)?.lastWallMs)
+    const wallMs = lastId === undefined && (tail.ranges > 0 ? tail.lastWallMs : this.#segments.at(-1)?.lastWallMs)
     return lastId ?? (typeof wallMs === 'number' ? idAtTime(wallMs) + BigInt(next - 1) : 0n)
   }
 
@@ -241,9 +241,9 @@ export class Partition {
   }
 
   /**
-   * Assigns Redis stream ids, from `first` on, to the run that is appended next. At `ID_MAX`, the highest ids repeat.
+   * Assigns Redis stream ids, from `first` on, to the range that is appended next. At `ID_MAX`, the highest ids repeat.
    */
-  withIds({ index, position, count, bytes, envelope }: LoggedRun, first: bigint): LoggedRun {
+  withIds({ index, position, count, bytes, envelope }: LoggedRange, first: bigint): LoggedRange {
     const last = first + BigInt(count - 1)
     this.lastId = last > ID_MAX ? ID_MAX : last
     return {
@@ -273,10 +273,10 @@ export class Partition {
     return this.#pages
   }
 
-  /** The times of the oldest segment or run. Undefined if the partition is empty. */
+  /** The times of the oldest segment or range. Undefined if the partition is empty. */
   get oldest(): OldestPart | undefined {
-    if (this.#segments.length > 0 || this.tail.runs === 0) return this.#segments[0]
-    const { timeMs, wallMs } = this.tail.run(0)
+    if (this.#segments.length > 0 || this.tail.ranges === 0) return this.#segments[0]
+    const { timeMs, wallMs } = this.tail.range(0)
     return { lastMs: timeMs, firstWallMs: wallMs }
   }
 
@@ -290,7 +290,7 @@ export class Partition {
    */
   wallMsAt(offset: number): number {
     const segment = this.segmentAt(offset)
-    if (segment === undefined) return this.tail.run(this.tail.numberAt(offset)).wallMs
+    if (segment === undefined) return this.tail.range(this.tail.numberAt(offset)).wallMs
     const { first, next, firstWallMs, lastWallMs } = segment
     return firstWallMs + ((lastWallMs - firstWallMs) * (offset - first)) / (next - first)
   }
@@ -306,8 +306,8 @@ export class Partition {
   }
 
   /**
-   * Returns the offset of the first run that may have a message with this timestamp or a later one, or the segment that
-   * must be searched for that run.
+   * Returns the offset of the first range that may have a message with this timestamp or a later one, or the segment
+   * that must be searched for that range.
    */
   findTimestamp(timestampMs: number): number | StreamSegment {
     const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
@@ -316,17 +316,17 @@ export class Partition {
 
   /** An upper bound of the timestamps of all messages in the segments and the tail. Undefined if there are none. */
   get timestampMs(): number | undefined {
-    return this.tail.runs > 0 ? this.tail.lastTimestampMs : this.#segments.at(-1)?.timestampMs
+    return this.tail.ranges > 0 ? this.tail.lastTimestampMs : this.#segments.at(-1)?.timestampMs
   }
 
   /**
-   * Returns the first offset that remains if all segments and runs that ended by the machine time `timeMs` are removed.
+   * Returns the first offset that remains if all segments and ranges that ended by the machine time `timeMs` are removed.
    */
   offsetAfter(timeMs: number): number {
     return this.#segmentAfter(({ lastMs }) => lastMs <= timeMs)?.first ?? this.tail.offsetAfter(timeMs)
   }
 
-  /** Returns the highest start of a segment or run from which at least `bytes` remain, or else the oldest start. */
+  /** Returns the highest start of a segment or range from which at least `bytes` remain, or else the oldest start. */
   offsetKeeping(bytes: number): number {
     let left = this.bytes
     for (const segment of this.#segments) {
@@ -336,10 +336,10 @@ export class Partition {
     return this.tail.offsetKeeping(bytes)
   }
 
-  append(run: LoggedRun, timeMs: number, wallMs: number, previous?: number, timestampMs = wallMs): void {
+  append(range: LoggedRange, timeMs: number, wallMs: number, previous?: number, timestampMs = wallMs): void {
     const { tail } = this
-    const latestMs = tail.runs > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
-    tail.append(run, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
+    const latestMs = tail.ranges > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
+    tail.append(range, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
   }
 
   /** Allocates the next offset for a compacted partition, whose messages are in `latest`. The tail stays empty. */
@@ -349,14 +349,14 @@ export class Partition {
   }
 
   /**
-   * Adds the segment, or replaces the last segment if both begin at the same offset. Drops the sealed runs from the
+   * Adds the segment, or replaces the last segment if both begin at the same offset. Drops the sealed ranges from the
    * tail.
    */
   putSegment(segment: StreamSegment): void {
     if (this.#segments.at(-1)?.first === segment.first) this.#count(this.#segments.pop()!, -1)
     this.#segments.push(segment)
     this.#count(segment, 1)
-    this.#dropRunsBelow(segment.next)
+    this.#dropRangesBelow(segment.next)
   }
 
   /** Removes the messages below this offset, which must not be above `next`. */
@@ -366,14 +366,14 @@ export class Partition {
     this.#first = first
     const passed = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next <= first)
     if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)
-    this.#dropRunsBelow(first)
+    this.#dropRangesBelow(first)
     this.forgetAborted(first)
     const { erased } = this
     const excess = erased === undefined ? 0 : spanAfter(erased.spans, first) - ERASED_SPANS_KEPT
     if (excess > 0) erased!.pass(erased!.spans[excess - 1]![0])
   }
 
-  #dropRunsBelow(offset: number): void {
+  #dropRangesBelow(offset: number): void {
     if (offset > this.tail.first) this.tail.drop(this.tail.numberAt(offset))
   }
 

@@ -2,21 +2,21 @@
  * The tail of a partition: its newest messages, which are not yet sealed into a segment file. The tail holds references
  * into the log.
  *
- * Streams store messages in *runs*. A run is a sequence of consecutive messages from one publish frame that have the
- * same envelope. Each run is one row in the tail, and later one record in a segment file.
+ * Streams store messages in *ranges*. A range is a sequence of consecutive messages from one publish frame that have the
+ * same envelope. Each range is one row in the tail, and later one record in a segment file.
  *
- * A run's message count and sizes are the differences between its row and the next row. Rows are never overwritten, so
- * checkpoints and seals can share the arrays.
+ * A range's message count and sizes are the differences between its row and the next row. Rows are never overwritten,
+ * so checkpoints and seals can share the arrays.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { MESSAGE_HEADER_BYTES } from '../base/segment.ts'
 import { type Envelope, isSameEnvelope, recordBytesOf } from './envelope.ts'
 
-/** A run ends before it would exceed this size. A larger message forms a run of its own. */
-export const RUN_BYTES_MAX = 64 * 1024
+/** A range ends before it would exceed this size. A larger message forms a range of its own. */
+export const RANGE_BYTES_MAX = 64 * 1024
 
-/** The columns of a row. The first three are cumulative sums over all earlier runs. */
+/** The columns of a row. The first three are cumulative sums over all earlier ranges. */
 const OFFSET = 0
 const BYTES = 1
 const RECORD_BYTES = 2
@@ -30,8 +30,8 @@ const TIMESTAMP_MS = 8
 const WIDTH = 9
 const ROWS_MIN = 4
 
-/** A run's location in the log: the entry's index, and the position of the first message within the entry. */
-export interface LoggedRun {
+/** A range's location in the log: the entry's index, and the position of the first message within the entry. */
+export interface LoggedRange {
   readonly index: number
   readonly position: number
   readonly count: number
@@ -40,7 +40,7 @@ export interface LoggedRun {
 }
 
 /** The marker that ends a Kafka transaction. A marker occupies one offset, and has no message. */
-export const MARKER: LoggedRun = {
+export const MARKER: LoggedRange = {
   index: 0,
   position: 0,
   count: 1,
@@ -48,27 +48,31 @@ export const MARKER: LoggedRun = {
   envelope: { topic: '', exchange: undefined, key: undefined, priority: undefined },
 }
 
-export function isMarker({ index }: Pick<LoggedRun, 'index'>): boolean {
+export function isMarker({ index }: Pick<LoggedRange, 'index'>): boolean {
   return index === 0
 }
 
-export interface StreamRun extends LoggedRun {
+export interface StreamRange extends LoggedRange {
   readonly offset: number
-  /** The machine time at which the run was stored. */
+  /** The machine time at which the range was stored. */
   readonly timeMs: number
-  /** The wall-clock time at which the run was stored, raised if necessary so that it never decreases between runs. */
+  /**
+   * The wall-clock time at which the range was stored, raised if necessary so that it never decreases between ranges.
+   */
   readonly wallMs: number
-  /** The highest timestamp that a producer has given a message in this run or an earlier one. Defaults to `wallMs`. */
+  /**
+   * The highest timestamp that a producer has given a message in this range or an earlier one. Defaults to `wallMs`.
+   */
   readonly timestampMs: number
   /** In a stream with keys, the offset of the previous message with the same key. */
   readonly previous: number | undefined
 }
 
-/** The fields by which runs can be searched for a time. */
+/** The fields by which ranges can be searched for a time. */
 export type TimeField = 'wallMs' | 'timestampMs'
 
 export class Tail {
-  /** The cumulative sums over all runs, including the last one. */
+  /** The cumulative sums over all ranges, including the last one. */
   #sums: [offset: number, bytes: number, recordBytes: number]
   #rows = new Float64Array(0)
   #envelopes: Envelope[] = []
@@ -80,7 +84,7 @@ export class Tail {
     this.#sums = [next, 0, 0]
   }
 
-  /** The offset of the first run, or `next` if the tail is empty. */
+  /** The offset of the first range, or `next` if the tail is empty. */
   get first(): number {
     return this.#sum(0, OFFSET)
   }
@@ -89,7 +93,7 @@ export class Tail {
     return this.#sums[OFFSET]
   }
 
-  get runs(): number {
+  get ranges(): number {
     return this.#end - this.#start
   }
 
@@ -98,23 +102,23 @@ export class Tail {
     return this.#sums[BYTES] - this.#sum(0, BYTES)
   }
 
-  /** The size that the tail's runs will have as records in a segment file. */
+  /** The size that the tail's ranges will have as records in a segment file. */
   get recordBytes(): number {
     return this.#sums[RECORD_BYTES] - this.#sum(0, RECORD_BYTES)
   }
 
-  /** The wall-clock time at which the newest run was stored. The tail must not be empty. */
+  /** The wall-clock time at which the newest range was stored. The tail must not be empty. */
   get lastWallMs(): number {
-    return this.#value(this.runs - 1, WALL_MS)
+    return this.#value(this.ranges - 1, WALL_MS)
   }
 
-  /** The highest message timestamp up to and including the newest run. The tail must not be empty. */
+  /** The highest message timestamp up to and including the newest range. The tail must not be empty. */
   get lastTimestampMs(): number {
-    return this.#value(this.runs - 1, TIMESTAMP_MS)
+    return this.#value(this.ranges - 1, TIMESTAMP_MS)
   }
 
-  /** Returns the run with this number, counted from the oldest. */
-  run(number: number): StreamRun {
+  /** Returns the range with this number, counted from the oldest. */
+  range(number: number): StreamRange {
     const offset = this.#value(number, OFFSET)
     const previous = this.#value(number, PREVIOUS)
     return {
@@ -132,37 +136,42 @@ export class Tail {
   }
 
   /**
-   * Returns the number of the run that contains `offset` (at least `first`), or `runs` if `offset` is `next` or more.
+   * Returns the number of the range that contains `offset` (at least `first`), or `ranges` if `offset` is `next` or
+   * more.
    */
   numberAt(offset: number): number {
-    return offset >= this.next ? this.runs : this.#runsWhile(OFFSET, (each) => each <= offset) - 1
+    return offset >= this.next ? this.ranges : this.#rangesWhile(OFFSET, (each) => each <= offset) - 1
   }
 
-  /** Returns the offset of the first run whose time is at or after `atMs`, or `next` if there is no such run. */
+  /** Returns the offset of the first range whose time is at or after `atMs`, or `next` if there is no such range. */
   offsetAtTime(atMs: number, field: TimeField = 'wallMs'): number {
-    const older = this.#runsWhile(field === 'wallMs' ? WALL_MS : TIMESTAMP_MS, (each) => each < atMs)
+    const older = this.#rangesWhile(field === 'wallMs' ? WALL_MS : TIMESTAMP_MS, (each) => each < atMs)
     return this.#sum(older, OFFSET)
   }
 
-  /** Returns the offset of the first run that was stored after the machine time `timeMs`, or `next`. */
+  /** Returns the offset of the first range that was stored after the machine time `timeMs`, or `next`. */
   offsetAfter(timeMs: number): number {
-    const older = this.#runsWhile(TIME_MS, (each) => each <= timeMs)
+    const older = this.#rangesWhile(TIME_MS, (each) => each <= timeMs)
     return this.#sum(older, OFFSET)
   }
 
-  /** Returns the highest run offset from which at least `bytes` remain, or `first` if the tail is smaller than that. */
+  /**
+   * Returns the highest range offset from which at least `bytes` remain, or `first` if the tail is smaller than that.
+   */
   offsetKeeping(bytes: number): number {
-    const enough = this.#runsWhile(BYTES, (each) => this.#sums[BYTES] - each >= bytes)
+    const enough = this.#rangesWhile(BYTES, (each) => this.#sums[BYTES] - each >= bytes)
     return this.#sum(Math.max(0, enough - 1), OFFSET)
   }
 
-  /** Assigns the next offsets to the messages. If they continue the last run and fit, they are merged into that run. */
-  append(run: LoggedRun, timeMs: number, wallMs: number, previous?: number, timestampMs = wallMs): void {
-    const { count, bytes, envelope } = run
+  /**
+   * Assigns the next offsets to the messages. If they continue the last range and fit, they are merged into that range.
+   */
+  append(range: LoggedRange, timeMs: number, wallMs: number, previous?: number, timestampMs = wallMs): void {
+    const { count, bytes, envelope } = range
     const sums = this.#sums
-    const last = this.runs > 0 ? this.#envelopes[this.#end - 1]! : undefined
+    const last = this.ranges > 0 ? this.#envelopes[this.#end - 1]! : undefined
     const isAlike = last !== undefined && isSameEnvelope(last, envelope)
-    if (isAlike && wallMs === this.lastWallMs && timestampMs === this.lastTimestampMs && this.#continues(run, timeMs))
+    if (isAlike && wallMs === this.lastWallMs && timestampMs === this.lastTimestampMs && this.#continues(range, timeMs))
       sums[RECORD_BYTES] += MESSAGE_HEADER_BYTES * count + bytes
     else {
       if (WIDTH * this.#end === this.#rows.length) this.#reallocate()
@@ -171,8 +180,8 @@ export class Tail {
       rows[at + OFFSET] = sums[OFFSET]
       rows[at + BYTES] = sums[BYTES]
       rows[at + RECORD_BYTES] = sums[RECORD_BYTES]
-      rows[at + INDEX] = run.index
-      rows[at + POSITION] = run.position
+      rows[at + INDEX] = range.index
+      rows[at + POSITION] = range.position
       rows[at + TIME_MS] = timeMs
       rows[at + WALL_MS] = wallMs
       rows[at + TIMESTAMP_MS] = timestampMs
@@ -189,55 +198,55 @@ export class Tail {
     this.#sums[OFFSET]++
   }
 
-  /** Removes this many of the oldest runs. */
-  drop(runs: number): void {
-    this.#start += runs
-    if (4 * WIDTH * Math.max(ROWS_MIN, this.runs) < this.#rows.length) this.#reallocate()
+  /** Removes this many of the oldest ranges. */
+  drop(ranges: number): void {
+    this.#start += ranges
+    if (4 * WIDTH * Math.max(ROWS_MIN, this.ranges) < this.#rows.length) this.#reallocate()
   }
 
   /**
-   * Returns a read-only snapshot of the oldest runs, in constant time. The snapshot shares this tail's arrays, so
+   * Returns a read-only snapshot of the oldest ranges, in constant time. The snapshot shares this tail's arrays, so
    * nothing may be appended to it. Later changes to this tail do not affect it.
    */
-  oldest(runs = this.runs): Tail {
+  oldest(ranges = this.ranges): Tail {
     const copy = new Tail(0)
-    copy.#sums = [this.#sum(runs, OFFSET), this.#sum(runs, BYTES), this.#sum(runs, RECORD_BYTES)]
+    copy.#sums = [this.#sum(ranges, OFFSET), this.#sum(ranges, BYTES), this.#sum(ranges, RECORD_BYTES)]
     copy.#rows = this.#rows
     copy.#envelopes = this.#envelopes
     copy.#start = this.#start
-    copy.#end = this.#start + runs
+    copy.#end = this.#start + ranges
     return copy
   }
 
   /**
-   * Whether the messages can be merged into the last run. A run must fit into one feed frame, which holds fewer
+   * Whether the messages can be merged into the last range. A range must fit into one backfill frame, which holds fewer
    * messages than a Kafka batch may have.
    */
-  #continues({ index, position, bytes, count: more }: LoggedRun, timeMs: number): boolean {
-    const last = this.runs - 1
+  #continues({ index, position, bytes, count: more }: LoggedRange, timeMs: number): boolean {
+    const last = this.ranges - 1
     if (index !== this.#value(last, INDEX) || timeMs !== this.#value(last, TIME_MS)) return false
     const count = this.next - this.#value(last, OFFSET)
     const together = this.#sums[BYTES] - this.#value(last, BYTES) + bytes
-    const fits = together <= RUN_BYTES_MAX && count + more <= limits.frameMessagesMax
+    const fits = together <= RANGE_BYTES_MAX && count + more <= limits.frameMessagesMax
     return position === this.#value(last, POSITION) + count && fits
   }
 
   #reallocate(): void {
-    const { runs } = this
-    const rows = new Float64Array(WIDTH * Math.max(ROWS_MIN, 2 * runs))
+    const { ranges } = this
+    const rows = new Float64Array(WIDTH * Math.max(ROWS_MIN, 2 * ranges))
     rows.set(this.#rows.subarray(WIDTH * this.#start, WIDTH * this.#end))
     this.#rows = rows
     this.#envelopes = this.#envelopes.slice(this.#start, this.#end)
     this.#start = 0
-    this.#end = runs
+    this.#end = ranges
   }
 
-  #runsWhile(column: number, holds: (value: number) => boolean): number {
-    return partitionPoint(this.runs, (each) => holds(this.#value(each, column)))
+  #rangesWhile(column: number, holds: (value: number) => boolean): number {
+    return partitionPoint(this.ranges, (each) => holds(this.#value(each, column)))
   }
 
   #sum(number: number, column: typeof OFFSET | typeof BYTES | typeof RECORD_BYTES): number {
-    return number < this.runs ? this.#value(number, column) : this.#sums[column]
+    return number < this.ranges ? this.#value(number, column) : this.#sums[column]
   }
 
   #value(number: number, column: number): number {

@@ -3,10 +3,10 @@ import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
 export class StreamTotals {
-  /** The number of runs in all tails, and their size as segment records. */
-  tailRuns = 0
+  /** The number of ranges in all tails, and their size as segment records. */
+  tailRanges = 0
   tailBytes = 0
-  delayedRuns = 0
+  delayedRanges = 0
   delayedBytes = 0
   segments = 0
   pages = 0
@@ -25,7 +25,7 @@ export class StreamTotals {
 
   /** Updates the totals. Call it with -1 before a partition changes, and with 1 afterwards. */
   count({ tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted }: Partition, change: 1 | -1): void {
-    this.tailRuns += change * tail.runs
+    this.tailRanges += change * tail.ranges
     this.tailBytes += change * tail.recordBytes
     this.segments += change * segments.length
     this.pages += change * pages
@@ -38,12 +38,12 @@ export class StreamTotals {
   /**
    * Updates the totals of compacted streams. Call it with -1 before a partition's rows change, and with 1 afterwards.
    */
-  countCompacted({ kind }: { readonly kind: string }, latest: CompactedMessages | undefined, change: 1 | -1): void {
-    if (kind !== 'compacted' || latest === undefined) return
-    this.compactedRows += change * latest.rows.size
-    this.compactedBytes += change * latest.bytes
-    this.compactedReplaced += change * latest.replaced
-    this.compactedValues += change * (latest.values + latest.pending)
-    this.compactedValueBytes += change * latest.valueBytes
+  countCompacted({ kind }: { readonly kind: string }, compacted: CompactedMessages | undefined, change: 1 | -1): void {
+    if (kind !== 'compacted' || compacted === undefined) return
+    this.compactedRows += change * compacted.rows.size
+    this.compactedBytes += change * compacted.bytes
+    this.compactedReplaced += change * compacted.replaced
+    this.compactedValues += change * (compacted.values + compacted.pending)
+    this.compactedValueBytes += change * compacted.valueBytes
   }
 }

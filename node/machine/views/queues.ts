@@ -2,7 +2,7 @@
 import { keepsDeadLetters } from '../commands/permissions.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
-import { findCopies, findFedEntries } from '../queries/find.ts'
+import { findBackfilledEntries, findCopies } from '../queries/find.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
 import { listCopies } from '../queries/list.ts'
@@ -31,7 +31,7 @@ export class QueuesView extends View {
   readonly entriesOf = this.#byName(entriesOf)
   readonly withDedupId = this.#byName(messagesWithDedupId)
   readonly find = this.query(findCopies)
-  readonly fedEntries = this.query(findFedEntries)
+  readonly backfilledEntries = this.query(findBackfilledEntries)
   readonly keepsDeadLetters = this.query(keepsDeadLetters)
   readonly mayHaveDeadLettersOf = this.query(mayHaveDeadLettersOf)
   /** Settings of queues that an operator has set, in the order in which they were set. */

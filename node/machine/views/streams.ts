@@ -9,7 +9,7 @@ import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
 import { consumerGroupStats } from '../queries/consumer-groups.ts'
 import { planCopies } from '../queries/dead-letter-copies.ts'
-import { groupStatsOf, planFeed } from '../queries/groups.ts'
+import { groupStatsOf, planBackfill } from '../queries/groups.ts'
 import { PartitionView } from '../queries/partitions.ts'
 import { unreadViewOf } from '../queries/queued-messages.ts'
 import { extraCopyBytes } from '../queries/streams/copies.ts'
@@ -33,19 +33,19 @@ export class StreamsView extends View {
     (stream, number: number) => stream.partitions[number] && new PartitionView(stream, number),
   )
   /** A live view of a key-value store. Undefined unless the stream is a store. */
-  readonly storeOf = this.#byName(({ kind, latest }) =>
-    kind === 'store' ? { get: latest!.get.bind(latest), keys: keysFrom.bind(undefined, latest!) } : undefined,
+  readonly storeOf = this.#byName(({ kind, compacted }) =>
+    kind === 'store' ? { get: compacted!.get.bind(compacted), keys: keysFrom.bind(undefined, compacted!) } : undefined,
   )
   /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
   readonly findTime = this.#byName((stream, wallMs: number) =>
-    stream.latest === undefined
+    stream.compacted === undefined
       ? stream.partitions.map((partition) => partition.findTime(wallMs))
       : compactedOffsetsAtTime(stream, wallMs),
   )
   /** Finds the next messages for a reader. Undefined unless the stream has the identity of the cursor. */
   readonly planRead = this.#byName((stream, cursor: StreamCursor, bytesMax: number, countMax: number) => {
     if (identityOf(stream) !== cursor.identity) return undefined
-    return (stream.latest === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
+    return (stream.compacted === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
   })
   readonly extraCopyBytes = this.query(extraCopyBytes)
   readonly planCopies = this.query(planCopies)
@@ -96,9 +96,9 @@ export class StreamGroupsView extends View {
   )
   readonly unread = this.query(unreadViewOf)
   /** Plans the next backfill of the group. Undefined if it needs none now. */
-  readonly planFeed = this.query((state, id: number) => {
+  readonly planBackfill = this.query((state, id: number) => {
     const group = state.groups.get(id)
-    return group && planFeed(state, group)
+    return group && planBackfill(state, group)
   });
 
   /** All groups, in the order in which they were made. Groups may come and go while they are listed. */

@@ -29,7 +29,7 @@ import type { PlacedRecord } from '../log/batch.ts'
 import { decodeLogEnd, groupStateRecord, type PlainRecord, voteOf } from '../log/group-state.ts'
 import { LogIndexTable } from '../log/log-index.ts'
 import { RecordType, termBits } from '../log/record.ts'
-import { TermRanges } from '../log/term-runs.ts'
+import { TermRanges } from '../log/term-ranges.ts'
 import { RetainedTable } from './retained-table.ts'
 
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
@@ -45,7 +45,7 @@ export interface EntryId {
   readonly term: Term
 }
 
-/** A run of entries in which each follows the one before it. */
+/** A range of entries in which each follows the one before it. */
 interface Chain {
   readonly index: LogIndexTable
   readonly terms: TermRanges
@@ -190,7 +190,7 @@ export class GroupHistory {
       firstIndex: this.index.firstIndex,
       baseTerm: this.terms.baseTerm,
       lastIndex: this.index.lastIndex,
-      termRuns: [...this.terms.runs],
+      termRanges: [...this.terms.ranges],
       memberships: this.#memberships,
     }
   }

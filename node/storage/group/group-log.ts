@@ -23,7 +23,7 @@ import {
 } from '../../../raft/index.ts'
 import type { DamagedLogError } from '../errors.ts'
 import type { GroupState } from '../log/group-state.ts'
-import { PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
+import { PlacementBuilder, type RecordLocation } from '../log/log-index.ts'
 import type { LogReader } from '../log/log-reader.ts'
 import { encodeBase, encodeHardState, type PendingAppend, type PlacementSink } from '../log/pending-append.ts'
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
@@ -141,7 +141,7 @@ export class GroupLog implements LogStorage, PlacementSink {
       firstIndex: index + 1,
       baseTerm: term,
       lastIndex: index,
-      termRuns: [],
+      termRanges: [],
       memberships: [],
     }
     return this.#submit({
@@ -295,7 +295,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
-      const place = this.held.retainedPlace(index)
+      const place = this.held.retainedLocation(index)
       if (place !== undefined) placement.add(index, place.sequence, place.offset, place.bodyBytes)
     }
     return this.#readPlaced(placement)
@@ -447,7 +447,7 @@ export class GroupLog implements LogStorage, PlacementSink {
    * Handles an entry that fails its checksum. A log entry above the checkpoint throws, because the cluster may depend
    * on this node's copy. Any other entry is only marked as damaged, because other nodes have it too.
    */
-  readonly #onCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError): void => {
+  readonly #onCorrupt = (index: LogIndex, place: RecordLocation, error: DamagedLogError): void => {
     if (index > this.#checkpoint && this.held.isOfLog(index, place)) throw error
     if (this.held.markDamaged(index, place) && !this.held.has(index)) this.onDamaged?.(index)
   }

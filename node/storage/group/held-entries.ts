@@ -4,10 +4,10 @@
  * This file does no I/O, and does not track entries that are not on disk yet.
  */
 import type { Entry, LogIndex, Term } from '../../../raft/index.ts'
-import { type LogIndexTable, PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
+import { type LogIndexTable, PlacementBuilder, type RecordLocation } from '../log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
-import type { TermRanges } from '../log/term-runs.ts'
-import type { RetainedPlace } from './retained-chunk.ts'
+import type { TermRanges } from '../log/term-ranges.ts'
+import type { RetainedLocation } from './retained-chunk.ts'
 import type { RetainedTable } from './retained-table.ts'
 
 /** The indexes of the entries that messages refer to. */
@@ -81,7 +81,7 @@ export class HeldEntries {
   }
 
   /** Whether the log's entry of that index is stored at this location. */
-  isOfLog(index: LogIndex, { sequence, offset }: RecordPlace): boolean {
+  isOfLog(index: LogIndex, { sequence, offset }: RecordLocation): boolean {
     return this.index.has(index) && this.index.sequenceOf(index) === sequence && this.index.offsetOf(index) === offset
   }
 
@@ -89,7 +89,7 @@ export class HeldEntries {
    * Marks the record at this location as unreadable. A copy that was repaired since is stored elsewhere. Returns
    * whether the damage is new.
    */
-  markDamaged(index: LogIndex, place: RecordPlace): boolean {
+  markDamaged(index: LogIndex, place: RecordLocation): boolean {
     const retained = this.#retained.placeOf(index)
     const isRetained =
       retained?.sequence === place.sequence && retained.offset === place.offset && !this.#isRetainedDamaged(index)
@@ -255,7 +255,7 @@ export class HeldEntries {
   }
 
   /** The place of the retained entry, if it can be read there. */
-  retainedPlace(index: LogIndex): RetainedPlace | undefined {
+  retainedLocation(index: LogIndex): RetainedLocation | undefined {
     return this.#isRetainedDamaged(index) ? undefined : this.#retained.placeOf(index)
   }
 

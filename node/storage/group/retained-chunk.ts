@@ -14,7 +14,7 @@ export const CHUNK_ROWS = PAGE_ENTRIES
 const CAPACITY_AT_FIRST = 64
 const ROW_BYTES = 20
 
-export interface RetainedPlace {
+export interface RetainedLocation {
   readonly sequence: number
   readonly offset: number
   readonly bodyBytes: number
@@ -81,7 +81,7 @@ export class RetainedChunk {
     return row < this.count && this.indexAt(row) === index ? row : -1
   }
 
-  placeAt(row: number): RetainedPlace {
+  placeAt(row: number): RetainedLocation {
     return {
       sequence: this.sequences[row] as number,
       offset: this.offsets[row] as number,
@@ -90,14 +90,14 @@ export class RetainedChunk {
   }
 
   /** Updates the location of the entry in this row. */
-  move(row: number, { sequence, offset, bodyBytes }: RetainedPlace): void {
+  move(row: number, { sequence, offset, bodyBytes }: RetainedLocation): void {
     this.sequences[row] = sequence
     this.offsets[row] = offset
     this.bodyBytes[row] = bodyBytes
   }
 
   /** Inserts a row. The chunk must have capacity. */
-  insert(row: number, index: LogIndex, place: RetainedPlace): void {
+  insert(row: number, index: LogIndex, place: RetainedLocation): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
       for (const column of [indexes, this.sequences, this.offsets, this.bodyBytes]) {

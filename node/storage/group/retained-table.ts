@@ -11,7 +11,7 @@
 import { invariant, type LogIndex } from '../../../raft/index.ts'
 import { type LogIndexTable, SEQUENCES_MAX } from '../log/log-index.ts'
 import { SegmentBytes } from '../log/segment-bytes.ts'
-import { CHUNK_ROWS, RetainedChunk, type RetainedPlace } from './retained-chunk.ts'
+import { CHUNK_ROWS, RetainedChunk, type RetainedLocation } from './retained-chunk.ts'
 
 /** Called for one retained entry. Returns whether to continue with the next. */
 export type VisitRetained = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
@@ -38,7 +38,7 @@ export class RetainedTable {
   }
 
   /** The place of the entry, if it is retained. */
-  placeOf(index: LogIndex): RetainedPlace | undefined {
+  placeOf(index: LogIndex): RetainedLocation | undefined {
     const chunk = this.#find(index)
     return chunk?.placeAt(chunk.rowOf(index))
   }
@@ -152,10 +152,10 @@ export class RetainedTable {
    */
   #mergeIntoPrevious(number: number): void {
     const chunk = this.#chunks[number] as RetainedChunk
-    const former = this.#chunks[number - 1]
+    const previous = this.#chunks[number - 1]
     if (chunk.count > 0) {
-      if (former === undefined || former.freeRows < chunk.count) return
-      former.appendRows(chunk, 0, chunk.count)
+      if (previous === undefined || previous.freeRows < chunk.count) return
+      previous.appendRows(chunk, 0, chunk.count)
     }
     this.#chunks.splice(number, 1)
   }

@@ -16,7 +16,7 @@ export const SEQUENCES_MAX = 0xffff_ffff
 export const PAGE_ENTRIES = 4096
 
 /** Where one record is stored. */
-export interface RecordPlace {
+export interface RecordLocation {
   /** The segment's sequence number. */
   readonly sequence: number
   /** Where the record's header begins in the segment. */

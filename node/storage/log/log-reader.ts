@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { type Entry, type GroupId, invariant, type LogIndex } from '../../../raft/index.ts'
 import { DamagedLogError, StorageFailedError } from '../errors.ts'
 import type { File, Files } from '../files/files.ts'
-import type { Placement, RecordPlace } from './log-index.ts'
+import type { Placement, RecordLocation } from './log-index.ts'
 import { decodeRecordHeader, isEntryType, RECORD_HEADER_BYTES, verifiedBody } from './record.ts'
 import { type LogIdentity, placeSeed, segmentName, segmentSeed } from './segment.ts'
 import { Semaphore } from './semaphore.ts'
@@ -28,7 +28,7 @@ const SPAN_BYTES_MAX = 4 * 1024 * 1024
 const OPEN_FILES_MAX = 8
 
 /** Called for an entry that is damaged at the location where it was read. */
-export type OnCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError) => void
+export type OnCorrupt = (index: LogIndex, place: RecordLocation, error: DamagedLogError) => void
 
 /**
  * One disk read: a byte range of a segment that covers the requested records number `from` to `to` (exclusive), and the

@@ -13,15 +13,15 @@ export interface RecordColumns {
   readonly bodyBytes: Uint32Array
 }
 
-interface Segment {
+interface SegmentSize {
   readonly sequence: number
   bytes: number
 }
 
 export class SegmentBytes {
-  readonly #segments = new Map<number, Segment>()
+  readonly #segments = new Map<number, SegmentSize>()
   /** The segment that was changed last. Records that follow each other are mostly stored in one segment. */
-  #recent: Segment | undefined
+  #recent: SegmentSize | undefined
 
   /** Counts a record with a body of this size. */
   add(sequence: number, bodyBytes: number): void {
@@ -39,7 +39,7 @@ export class SegmentBytes {
    */
   addRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
-      const end = endOfRun(columns, row, to)
+      const end = endOfRange(columns, row, to)
       this.#add(columns.sequences[row] as number, bytesOf(columns, row, end))
       row = end
     }
@@ -47,7 +47,7 @@ export class SegmentBytes {
 
   takeRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
-      const end = endOfRun(columns, row, to)
+      const end = endOfRange(columns, row, to)
       this.#take(columns.sequences[row] as number, bytesOf(columns, row, end))
       row = end
     }
@@ -78,13 +78,13 @@ export class SegmentBytes {
     if (segment.bytes === 0) this.#segments.delete(sequence)
   }
 
-  #find(sequence: number): Segment | undefined {
+  #find(sequence: number): SegmentSize | undefined {
     return this.#recent?.sequence === sequence ? this.#recent : this.#segments.get(sequence)
   }
 }
 
 /** Returns the first position after `from` whose record is in another segment than the one at `from`; at most `to`. */
-function endOfRun({ sequences }: RecordColumns, from: number, to: number): number {
+function endOfRange({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1
   while (row < to && sequences[row] === sequence) row++

@@ -32,7 +32,7 @@ export interface SegmentInfo {
 export class SegmentCatalog {
   /** In ascending order. */
   readonly #segments = new Map<number, SegmentInfo>()
-  #suspectUpTo = 0
+  #damagedUpTo = 0
 
   get size(): number {
     return this.#segments.size
@@ -59,7 +59,7 @@ export class SegmentCatalog {
    * Segments up to `until` may then be removed only oldest first.
    */
   distrust(sequence: number, until: number): void {
-    this.#suspectUpTo = Math.max(this.#suspectUpTo, sequence)
+    this.#damagedUpTo = Math.max(this.#damagedUpTo, sequence)
     for (const segment of this.#segments.values()) {
       if (segment.sequence <= until) segment.guardsFrom = 0
     }
@@ -69,8 +69,8 @@ export class SegmentCatalog {
    * Whether there is damage in this segment or after it. Such a segment should be rewritten, because it keeps newer
    * segments from being removed.
    */
-  isSuspect(sequence: number): boolean {
-    return sequence <= this.#suspectUpTo
+  precedesDamage(sequence: number): boolean {
+    return sequence <= this.#damagedUpTo
   }
 
   /** The segments before `sequence`, ascending. */

@@ -22,7 +22,7 @@ import { readAround } from './unreadable.ts'
 const CHUNK_BYTES = 256 * 1024
 const zeros = Buffer.alloc(CHUNK_BYTES)
 
-export interface Segment {
+export interface LogSegment {
   readonly sequence: number
   readonly bytes: Buffer
   /** Seed of the segment's checksums. */
@@ -68,7 +68,7 @@ export class SegmentFiles {
   }
 
   /** The whole segment. Ranges that cannot be read look damaged. The bytes are valid until the next read. */
-  async read(sequence: number): Promise<Segment> {
+  async read(sequence: number): Promise<LogSegment> {
     return this.#withFile(sequence, async (file) => {
       const size = await file.size()
       if (this.#memory.length < size) this.#memory = Buffer.allocUnsafeSlow(size)

@@ -10,7 +10,7 @@ import type { PlacedRecord } from '../log/batch.ts'
 import { RecordType } from '../log/record.ts'
 import { alignToSector, SEGMENT_HEADER_BYTES, type SegmentHeader } from '../log/segment.ts'
 import { SegmentCatalog } from '../log/segment-catalog.ts'
-import type { Segment, SegmentFiles } from '../log/segment-files.ts'
+import type { LogSegment, SegmentFiles } from '../log/segment-files.ts'
 import { endOfContent, type FoundBatch, walkBatches } from '../log/segment-scan.ts'
 import type { LogEnd } from '../log/segment-writer.ts'
 import { endOfRemoved, isRemoved, lastRemoved, type RemovedSegments } from '../store/segment-manifest.ts'
@@ -19,22 +19,22 @@ import { endOfRemoved, isRemoved, lastRemoved, type RemovedSegments } from '../s
 const FILES_AHEAD = 2
 
 /** A location in the log. */
-export interface Place {
+export interface LogLocation {
   readonly sequence: number
   readonly offset: number
 }
 
-export interface PlacedDamage extends Place {
+export interface PlacedDamage extends LogLocation {
   readonly what: string
 }
 
 /** A part of a segment that is to be overwritten with zeros. */
-export interface ZeroFill extends Place {
+export interface ZeroFill extends LogLocation {
   readonly bytes: number
 }
 
 /** Bytes that recovery writes again at the same location, because they may so far be only in the page cache. */
-export interface Rewrite extends Place {
+export interface Rewrite extends LogLocation {
   readonly data: Buffer
 }
 
@@ -123,7 +123,7 @@ export class LogScan {
     for (const damage of this.#damages) this.catalog.distrust(damage.sequence, this.#acceptedIn(damage) ?? this.#used)
   }
 
-  #acceptedIn({ sequence, offset }: Place): number | undefined {
+  #acceptedIn({ sequence, offset }: LogLocation): number | undefined {
     return this.#accepted.get(`${sequence}:${offset}`)
   }
 
@@ -231,7 +231,7 @@ export class LogScan {
    * Scans a segment that is not the last one. All of it was synced before the next one was used, so any bad batch is
    * damage. The next segment's header records where this one ended.
    */
-  #scanFinished({ sequence, bytes, seed }: Segment, header: SegmentHeader | undefined): void {
+  #scanFinished({ sequence, bytes, seed }: LogSegment, header: SegmentHeader | undefined): void {
     const next = this.#headers.get(sequence + 1)
     const view = next === undefined ? bytes : bytes.subarray(0, next.previousEnd)
     let end = SEGMENT_HEADER_BYTES
@@ -249,7 +249,7 @@ export class LogScan {
    * Scans the last segment in use, and finds the end of the log. Its last batch may be torn by a crash, or intact only
    * in the page cache.
    */
-  #scanLast(segment: Segment, header: SegmentHeader | undefined): void {
+  #scanLast(segment: LogSegment, header: SegmentHeader | undefined): void {
     const { sequence, bytes, seed } = segment
     let last: FoundBatch | undefined
     for (const batch of walkBatches(bytes, seed)) {
@@ -278,7 +278,7 @@ export class LogScan {
     return this.#highest >= this.#used + FILES_AHEAD
   }
 
-  #writeAgain({ sequence, bytes }: Segment, last: FoundBatch | undefined): void {
+  #writeAgain({ sequence, bytes }: LogSegment, last: FoundBatch | undefined): void {
     // A segment's first batch went to disk together with the header.
     const offset = last === undefined || last.offset === SEGMENT_HEADER_BYTES ? 0 : last.offset
     // A copy, because the segment's memory is used again.
@@ -291,7 +291,7 @@ export class LogScan {
     this.#checkRest(await this.#segments.read(sequence), 0)
   }
 
-  #checkRest({ sequence, bytes }: Segment, offset: number): void {
+  #checkRest({ sequence, bytes }: LogSegment, offset: number): void {
     const end = endOfContent(bytes, offset)
     if (end > offset) this.rests.push({ sequence, offset, bytes: end - offset })
   }

@@ -40,7 +40,7 @@ export function findMismatch(
   return { base, forgets, what: `entry ${index} has term ${found} in the log and ${term} in the checkpoint` }
 }
 
-function termAt({ baseTerm, firstIndex, termRuns }: RecoveredLog, index: LogIndex): Term | undefined {
+function termAt({ baseTerm, firstIndex, termRanges }: RecoveredLog, index: LogIndex): Term | undefined {
   if (index === firstIndex - 1) return baseTerm
-  return termRuns.findLast((run) => run.firstIndex <= index)?.term
+  return termRanges.findLast((range) => range.firstIndex <= index)?.term
 }

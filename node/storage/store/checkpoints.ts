@@ -222,16 +222,16 @@ export class Checkpoints {
    * in memory first, so that no read starts on chunks that are about to be deleted. The new chunks are durable already.
    */
   async #switch(next: Held): Promise<void> {
-    const former = this.#current
+    const previous = this.#current
     let garbage = this.#remains
     this.#current = next
     this.#damaged = false
     this.#remains = []
     // At the same index only a damaged checkpoint is replaced. A reader that has pinned it continues reading in the new
     // one.
-    const isPinned = former !== undefined && former.pins > 0 && former.info.mark.index < next.info.mark.index
-    if (isPinned) this.#pinned.set(former.info.mark.index, former)
-    else if (former !== undefined) garbage = [...garbage, ...chunkKeys(former.generation, former.info.chunks)]
+    const isPinned = previous !== undefined && previous.pins > 0 && previous.info.mark.index < next.info.mark.index
+    if (isPinned) this.#pinned.set(previous.info.mark.index, previous)
+    else if (previous !== undefined) garbage = [...garbage, ...chunkKeys(previous.generation, previous.info.chunks)]
     await this.#store.write({ puts: [toPut(next)], deletes: garbage })
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
-import { holdsRun } from '../../../node/machine/base/ranges.ts'
+import { holdsRange } from '../../../node/machine/base/ranges.ts'
 import { CheckpointReader, type Effect, IndexSet, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
@@ -260,7 +260,7 @@ describe('the references of a checkpoint', () => {
       expectEqual([...captured.references()], expected)
       expectEqual(captured.references().size, expected.length)
       for (const { index, position } of values)
-        expectEqual(holdsRun(captured.references().messages(index), position), true)
+        expectEqual(holdsRange(captured.references().messages(index), position), true)
     }
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyToBoth(log, check, upgrades)

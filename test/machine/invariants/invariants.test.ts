@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ordered, withCrash } from '../../../node/machine/backlog/message-metadata.ts'
-import type { MessageRun } from '../../../node/machine/backlog/order-key.ts'
+import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
 import { detach } from '../../../node/machine/delivery/detached.ts'
 import { addResult, applyResultRule } from '../../../node/machine/delivery/results.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../../node/machine/index.ts'
@@ -74,11 +74,11 @@ function scene(): Scene {
   }
 }
 
-function messages(index: number, position = 0, count = 1): MessageRun {
+function messages(index: number, position = 0, count = 1): MessageRange {
   return { index, position, count, attempts: 1, orderIndex: 0, orderNumber: 0, metadata: undefined }
 }
 
-function firstOf({ backlog }: Queue): MessageRun {
+function firstOf({ backlog }: Queue): MessageRange {
   return backlog.capture().lists[0]!.ready!.next()
 }
 
@@ -154,7 +154,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
   7: [
     // Requeues a message that was never delivered, one that is in flight, and one that sorts after all others.
     ({ queue }) => queue.backlog.requeue(firstOf(queue)),
-    ({ queue, busy }) => queue.backlog.requeue(busy.open.runAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
+    ({ queue, busy }) => queue.backlog.requeue(busy.open.rangeAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
     ({ queue }) => queue.backlog.requeue(messages(1e6)),
     ({ queue }) => queue.backlog.append(messages(1)),
   ],
@@ -287,8 +287,8 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       const stream = addStream(state)
       keepKeys(stream, 5, 50)
       const times = { timeMs: 0, wallMs: 0, timestampMs: 0, expiresMs: 5 }
-      stream.latest!.add({ offset: 0, key: 'k', index: 1, position: 0, bytes: 9, isTombstone: false, ...times })
-      stream.latest!.settle()
+      stream.compacted!.add({ offset: 0, key: 'k', index: 1, position: 0, bytes: 9, isTombstone: false, ...times })
+      stream.compacted!.settle()
     },
     ({ state }) => Object.assign(addStream(state), { kind: 'compacted' }),
   ],

@@ -7,8 +7,8 @@
  */
 
 import { hasKey } from '../../../node/machine/backlog/keyed-messages.ts'
-import { isSuspect } from '../../../node/machine/backlog/message-metadata.ts'
-import { byOrder, isAtFront, isBehind, type MessageRun } from '../../../node/machine/backlog/order-key.ts'
+import { isPossiblePoison } from '../../../node/machine/backlog/message-metadata.ts'
+import { byOrder, isAtFront, isBehind, type MessageRange } from '../../../node/machine/backlog/order-key.ts'
 import { AGE_CHECK_MS_MIN, TOMBSTONES_EXTRA } from '../../../node/machine/base/constants.ts'
 import type { Timer } from '../../../node/machine/base/timers.ts'
 import { dueMsOf as latestDueMs } from '../../../node/machine/delivery/compaction.ts'
@@ -159,16 +159,16 @@ export const invariants: readonly Invariant[] = [
     number: 7,
     sentence: 'a message is in a queue once, and among those with the same key or priority requeued ones come first',
     *violations(state) {
-      const delivered = new Map<Queue, MessageRun[]>()
+      const delivered = new Map<Queue, MessageRange[]>()
       for (const consumer of consumersOf(state)) {
         const runs = delivered.get(consumer.queue) ?? []
         delivered.set(consumer.queue, runs)
-        for (const row of openRows(consumer)) runs.push(consumer.open.runAt(row, row + 1))
+        for (const row of openRows(consumer)) runs.push(consumer.open.rangeAt(row, row + 1))
       }
       for (const queue of state.queues.values()) {
         const runs = delivered.get(queue) ?? []
-        const waiting: MessageRun[] = []
-        const { lists, keyed, suspects, delayed } = queue.backlog.capture()
+        const waiting: MessageRange[] = []
+        const { lists, keyed, possiblePoison: suspects, delayed } = queue.backlog.capture()
         // Delayed messages that are not enqueued yet have no position in the queue.
         for (const messages of [...lists.map(({ returned }) => returned), ...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
@@ -188,11 +188,11 @@ export const invariants: readonly Invariant[] = [
           else if (!run.metadata!.isDead) waiting.push(run)
         }
         if (!inOrder(runs.sort(byOrder)) || !inOrder(waiting.sort(byOrder))) yield nameOf(queue)
-        const last = new Map<string | number, MessageRun>()
+        const last = new Map<string | number, MessageRange>()
         for (const run of runs) {
           // A take may have passed the earlier messages of the key.
           const mayHavePassed =
-            state.rules.takesIgnoreKeyOrder && hasKey(run.metadata) && run.metadata!.firstTakenMs > 0
+            state.rules.receivesIgnoreKeyOrder && hasKey(run.metadata) && run.metadata!.firstTakenMs > 0
           if (!mayHavePassed && !run.metadata?.movedBackAt) last.set(groupOf(run), run)
         }
         for (const run of waiting) {
@@ -406,14 +406,14 @@ export const invariants: readonly Invariant[] = [
     *violations(state) {
       for (const consumer of consumersOf(state)) {
         for (const row of openRows(consumer)) {
-          if (consumer.open.size > 1 && isSuspect(consumer.open.metadataAt(row))) yield nameOf(consumer)
+          if (consumer.open.size > 1 && isPossiblePoison(consumer.open.metadataAt(row))) yield nameOf(consumer)
         }
       }
       for (const queue of state.queues.values()) {
         const { reserved, backlog } = queue
         if (reserved === undefined) continue
         const isThere = queue.consumers.get(reserved.id) === reserved && reserved.session.attached !== undefined
-        if (!isThere || reserved.next !== undefined || backlog.suspects === 0) yield nameOf(queue)
+        if (!isThere || reserved.next !== undefined || backlog.possiblePoison === 0) yield nameOf(queue)
       }
     },
   },
@@ -439,7 +439,7 @@ export const invariants: readonly Invariant[] = [
     *violations({ queues }) {
       for (const queue of queues.values()) {
         let bytes = 0
-        const runs: MessageRun[] = []
+        const runs: MessageRange[] = []
         const { lists, keyed } = queue.backlog.capture()
         for (const { returned, ready } of lists) {
           while (returned !== undefined && returned.length > 0) runs.push(returned.take())
@@ -455,17 +455,17 @@ export const invariants: readonly Invariant[] = [
     number: 19,
     sentence: 'a key is busy with its messages that are in flight, wait for a retry, or are suspects',
     *violations(state) {
-      const busy = new Map<Queue, MessageRun[]>()
+      const busy = new Map<Queue, MessageRange[]>()
       for (const queue of state.queues.values()) {
-        const { suspects, delayed } = queue.backlog.capture()
-        const runs: MessageRun[] = []
+        const { possiblePoison: suspects, delayed } = queue.backlog.capture()
+        const runs: MessageRange[] = []
         for (const messages of [...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
         }
         busy.set(queue, runs)
       }
       for (const consumer of consumersOf(state)) {
-        for (const row of openRows(consumer)) busy.get(consumer.queue)?.push(consumer.open.runAt(row, row + 1))
+        for (const row of openRows(consumer)) busy.get(consumer.queue)?.push(consumer.open.rangeAt(row, row + 1))
       }
       for (const [queue, runs] of busy) {
         const expected = new Map<string, number>()
@@ -586,14 +586,16 @@ export const invariants: readonly Invariant[] = [
       for (const stream of streams.values()) {
         const { name, partitions, retention, delays } = stream
         const waiting = Object.values(delays)
-        const delayed = waiting.flatMap((each) => each.runs.toArray()).reduce((sum, run) => sum + run.count, 0)
+        const delayed = waiting.flatMap((each) => each.ranges.toArray()).reduce((sum, run) => sum + run.count, 0)
         if (queues.has(name) || partitions.length === 0 || delayed !== stream.delayed) yield `the stream '${name}'`
-        if (waiting.some((each) => isRunning(each.timer) !== each.runs.size > 0)) yield `the delays of '${name}'`
+        if (waiting.some((each) => isRunning(each.timer) !== each.ranges.size > 0)) yield `the delays of '${name}'`
         for (const partition of partitions) {
           const { first, next, segments, tail, grace = { sinceMs: 0, end: 0 } } = partition
           totals.count(partition, 1)
-          totals.countCompacted(stream, partition.latest, 1)
-          if (first === next ? partition.bytes + tail.runs > 0 : next - Math.max(first, grace.end) > retention.count) {
+          totals.countCompacted(stream, partition.compacted, 1)
+          if (
+            first === next ? partition.bytes + tail.ranges > 0 : next - Math.max(first, grace.end) > retention.count
+          ) {
             yield `a partition of '${name}'`
           }
           if (segments.some((each, i) => each.next !== (segments[i + 1] ?? tail).first)) yield `a segment of '${name}'`
@@ -606,8 +608,10 @@ export const invariants: readonly Invariant[] = [
             Math.max(Math.max(partition.oldest!.lastMs, grace.sinceMs) + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
           if (stream.ageCheck.atMs > latestMs) yield `the age of '${name}'`
         }
-        for (const { runs } of waiting) totals.delayedRuns += runs.size
-        totals.delayedBytes += waiting.flatMap(({ runs }) => runs.toArray()).reduce((sum, { bytes }) => sum + bytes, 0)
+        for (const { ranges } of waiting) totals.delayedRanges += ranges.size
+        totals.delayedBytes += waiting
+          .flatMap(({ ranges }) => ranges.toArray())
+          .reduce((sum, { bytes }) => sum + bytes, 0)
         bindings += stream.bindings.size
       }
       if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
@@ -643,7 +647,7 @@ export const invariants: readonly Invariant[] = [
         const isFound = keyRows.every(({ key, offset }) => keys!.get(key) === offset)
         if (!isFound || keyRows.length !== (keys?.rows.size ?? 0)) yield `the keys of '${name}'`
         const isDue = ageCheck.atMs <= state.timeMs + 1
-        for (const { latest, stable, next } of stream.partitions) {
+        for (const { compacted: latest, stable, next } of stream.partitions) {
           if ((latest !== undefined) !== (stream.kind === 'compacted' || maxBytes > 0)) yield `the kind of '${name}'`
           if (latest === undefined) continue
           const rows = [...latest.rows.from(0)]
@@ -773,7 +777,7 @@ export const invariants: readonly Invariant[] = [
         const left = new Map(queue.sqsReceives?.holders)
         for (const take of queue.consumers.values()) {
           if (!take.isSqsReceive || take.session !== detached) continue
-          const ids = [...openRows(take)].flatMap((row) => indexedIds(take, take.open.runAt(row, row + 1)))
+          const ids = [...openRows(take)].flatMap((row) => indexedIds(take, take.open.rangeAt(row, row + 1)))
           if (!ids.every((id) => left.get(id) === take && left.delete(id))) yield nameOf(take)
         }
         if (left.size > 0) yield nameOf(queue)
@@ -799,7 +803,7 @@ export const invariants: readonly Invariant[] = [
 ]
 
 /** Messages are in order among those with the same key, or without a key and with the same priority. */
-function groupOf({ metadata }: MessageRun): string | number {
+function groupOf({ metadata }: MessageRange): string | number {
   if (hasKey(metadata)) return `key ${metadata!.key}`
   return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
@@ -835,7 +839,7 @@ function isRunning<T>(timer: Timer<T>): boolean {
   return timer.slot >= 0
 }
 
-function inOrder(runs: readonly MessageRun[]): boolean {
+function inOrder(runs: readonly MessageRange[]): boolean {
   return runs.every((run, i) => i === 0 || isBehind(run, runs[i - 1]!))
 }
 

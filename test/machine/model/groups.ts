@@ -233,7 +233,7 @@ export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFra
   moveTo(group, partition, next)
   const { first } = group.stream.partitions[partition]!
   group.missed += Math.max(missed, Math.min(first, next) - from)
-  group.fedMs = model.timeMs
+  group.backfilledMs = model.timeMs
   group.turn = (partition + 1) % group.stream.partitions.length
   if (fed === undefined) return
   const envelope = envelopeText(fed.destination, fed.attributes)
@@ -336,7 +336,7 @@ function hasNext(model: ModelState, queue: ModelQueue): boolean {
 export function feedWaitEndMs(model: ModelState, consumer: ModelConsumer): number | undefined {
   const { group } = consumer.queue
   if (group === undefined || !needsFeed(model, group)) return undefined
-  const times = [consumer.timedOutMs ?? consumer.waitUntilMs!, group.fedMs ?? 0]
+  const times = [consumer.timedOutMs ?? consumer.waitUntilMs!, group.backfilledMs ?? 0]
   if (times.every((ms) => model.timeMs - ms >= FEED_STALL_MS)) return undefined
   const { active } = group.queue
   if (active !== undefined && model.openOf(active.consumer).length > 0) return undefined

@@ -26,7 +26,7 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
     }
     case 'nodeStarted': {
       const { node, bootId } = command
-      if (isFormer(model, node, bootId)) model.expected.push({ type: 'bootRefused', node, bootId })
+      if (isPreviousNode(model, node, bootId)) model.expected.push({ type: 'bootRefused', node, bootId })
       else {
         startBoot(model, node, bootId)
         disrupt(model)
@@ -76,7 +76,7 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
     }
     if (isAtQuota && session.to === undefined) return rejectExcess()
   }
-  if (isFormer(model, node, bootId)) {
+  if (isPreviousNode(model, node, bootId)) {
     const latest = model.boots.find((each) => each.node === node)!.bootId
     return reject('Precondition', `boot ${latest} of the node is the latest`)
   }
@@ -160,7 +160,7 @@ function notifyAttached(model: ModelState, session: ModelSession, nonce: number,
   })
 }
 
-function isFormer(model: ModelState, node: string, bootId: number): boolean {
+function isPreviousNode(model: ModelState, node: string, bootId: number): boolean {
   return model.boots.some((each) => each.node === node && each.bootId > bootId)
 }
 

@@ -221,7 +221,7 @@ export interface ModelGroup {
   /** It was declared under rules that check the topics in the tails. */
   isChecked?: boolean
   /** When a feed last moved the cursor. */
-  fedMs?: number
+  backfilledMs?: number
   /** After the last entry a consumer waited for a feed. */
   waitsForFeed?: boolean
 }

@@ -1,5 +1,5 @@
 /** Draws random Redis transactions, encodes them, and tells the machine the ids that it has sealed. */
-import { type Effect, idAt, isMarker, type Machine, type StreamRun } from '../../../node/machine/index.ts'
+import { type Effect, idAt, isMarker, type Machine, type StreamRange } from '../../../node/machine/index.ts'
 import { encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
@@ -46,7 +46,7 @@ export function pipelineResultOf(effects: readonly Effect[]): PipelineResult | u
 
 export class RandomRedisClient {
   /** The runs in segments, by the id of their stream. */
-  readonly sealed = new Map<number, StreamRun[]>()
+  readonly sealed = new Map<number, StreamRange[]>()
   readonly #random: Chooser
   readonly #machine: Machine
   readonly #names: Record<'values' | 'lists' | 'streams', readonly string[]>
@@ -61,7 +61,7 @@ export class RandomRedisClient {
     for (const effect of effects) {
       const [stream, partition] = effect.type === 'seal' ? effect.segment.name.split('-').map(Number) : []
       if (effect.type !== 'seal' || partition !== 0) continue
-      const runs = Array.from({ length: effect.runs.runs }, (_, row) => effect.runs.run(row))
+      const runs = Array.from({ length: effect.ranges.ranges }, (_, row) => effect.ranges.range(row))
       this.sealed.set(stream!, [...(this.sealed.get(stream!) ?? []), ...runs])
     }
   }

@@ -144,7 +144,7 @@ export class RedisModel {
         return { count: entries.length - stream.entries.length }
       case 'range': {
         const within = entries.filter(({ id }) => id >= readId(operation.from) && id <= readId(operation.to))
-        return { runs: (operation.isReversed ? within.reverse() : within).slice(0, operation.max), lastId }
+        return { ranges: (operation.isReversed ? within.reverse() : within).slice(0, operation.max), lastId }
       }
       case 'inspect':
         if (operation.group !== undefined && !groups.has(operation.group)) return 'noGroup'
@@ -204,14 +204,14 @@ function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group
     case 'acknowledge':
       return drop(({ id }) => operation.ids.map(readId).includes(id))
     case 'take': {
-      const runs = entries.filter(({ id }) => id > group.lastId).slice(0, operation.max)
-      group.lastId = runs.at(-1)?.id ?? group.lastId
-      return { runs: runs.map((entry) => (operation.holds ? hold(entry.id, 1) : entry)) }
+      const ranges = entries.filter(({ id }) => id > group.lastId).slice(0, operation.max)
+      group.lastId = ranges.at(-1)?.id ?? group.lastId
+      return { ranges: ranges.map((entry) => (operation.holds ? hold(entry.id, 1) : entry)) }
     }
     case 'retake': {
       const own = pendingFrom(operation.from).filter((each) => each.consumer === consumer)
       return {
-        runs: own
+        ranges: own
           .slice(0, operation.max)
           .map(({ id, deliveries }) => (entryOf(id) ? hold(id, deliveries + 1) : { id })),
       }
@@ -226,23 +226,23 @@ function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group
     case 'claim': {
       const { ids, minIdleMs, delivers, deliveries, idleMs = 0, isForced, after = '0-0' } = operation
       if (readId(after) > group.lastId) group.lastId = readId(after)
-      const runs = ids.map(readId).flatMap((id) => {
+      const ranges = ids.map(readId).flatMap((id) => {
         const pending = group.pending.find((each) => each.id === id)
         if (entryOf(id) === undefined) drop((each) => each.id === id)
         if (entryOf(id) === undefined || (pending ? nowMs - pending.atMs < minIdleMs : !isForced)) return []
         return [hold(id, deliveries ?? (pending?.deliveries ?? 1) + Number(delivers), nowMs - idleMs)]
       })
-      return { runs }
+      return { ranges }
     }
     default: {
       const { from, max, minIdleMs, delivers } = operation as Operation<'claimIdle'>
-      const [left, runs, dropped] = [pendingFrom(from), [] as unknown[], [] as bigint[]]
-      for (let looks = 0; looks < 10 * max && runs.length + dropped.length < max && left.length > 0; looks++) {
+      const [left, ranges, dropped] = [pendingFrom(from), [] as unknown[], [] as bigint[]]
+      for (let looks = 0; looks < 10 * max && ranges.length + dropped.length < max && left.length > 0; looks++) {
         const { id, atMs, deliveries } = left.shift()!
         if (entryOf(id) === undefined) drop((each) => each.id === id && dropped.push(id) > 0)
-        else if (nowMs - atMs >= minIdleMs) runs.push(hold(id, deliveries + Number(delivers)))
+        else if (nowMs - atMs >= minIdleMs) ranges.push(hold(id, deliveries + Number(delivers)))
       }
-      return { runs, dropped, next: left[0]?.id ?? 0n }
+      return { ranges, dropped, next: left[0]?.id ?? 0n }
     }
   }
 }

@@ -43,7 +43,7 @@ function plain(result: Result, operation: Operation, client: RandomRedisClient, 
   }
   return {
     ...result,
-    ...('runs' in result && { runs: result.runs.flatMap(entriesOf) }),
+    ...('ranges' in result && { ranges: result.ranges.flatMap(entriesOf) }),
     ...('places' in result && { places: result.places.flatMap(textsOf) }),
     ...('messages' in result && { messages: result.messages.flatMap(textsOf) }),
     ...('place' in result && result.place && { place: textsOf(result.place) }),

@@ -49,14 +49,14 @@ describe('the number of takes', () => {
     Object.assign(limits, lowered)
   }
 
-  it.each(['takesPerQueueMax', 'takesMax'] as const)('is limited by %s, except for repeats', (limit) => {
+  it.each(['receivesPerQueueMax', 'receivesMax'] as const)('is limited by %s, except for repeats', (limit) => {
     lower({ [limit]: 2 })
     const { client, configure, send, take, settle } = takeScene({}, new World())
     configure('other')
     send('q', {}, {}, {})
     const [first] = ['a', 'b'].map((requestId) => take({ max: 1, requestId }))
     const codes = [{}, { requestId: 'a' }, { queue: 'other' }].map((each) => codeOf(client.control(takeCommand(each))))
-    expect(codes).toEqual(['LimitExceeded', 'ok', limit === 'takesMax' ? 'LimitExceeded' : 'ok'])
+    expect(codes).toEqual(['LimitExceeded', 'ok', limit === 'receivesMax' ? 'LimitExceeded' : 'ok'])
     settle('ack', first!)
     expect(take()).toHaveLength(1)
   })

@@ -71,13 +71,13 @@ describe('a take that waits', () => {
 })
 
 describe('a take that repeats a requestId', () => {
-  const options = { requestId: 'r', max: 2, visibilityTimeoutMs: 2 * limits.takeRepeatMs }
+  const options = { requestId: 'r', max: 2, visibilityTimeoutMs: 2 * limits.receiveRepeatMs }
 
   it('gets the same deliveries after its outcome, in any session, with a new deadline', () => {
     const { world, send, take, counts } = takeScene()
     send('q', {}, {}, {})
     const receipts = take(options)
-    world.advance(limits.takeRepeatMs - 1)
+    world.advance(limits.receiveRepeatMs - 1)
     const effects = world.open().control(takeCommand({ requestId: 'r' }))
     const { consumer } = resultOf(effects)
     expect(typesOf(effects)).toEqual(['outcome', 'deliver', 'received'])
@@ -92,7 +92,7 @@ describe('a take that repeats a requestId', () => {
     send('q', {}, {}, {})
     const [first] = take(options)
     if (change === 'ack' || change === 'extend') settle(change, [first!], 60_000)
-    if (change === 'too late') world.advance(limits.takeRepeatMs)
+    if (change === 'too late') world.advance(limits.receiveRepeatMs)
     const queue = change === 'another queue' ? 'other' : 'q'
     expect(numbersOf(take({ ...options, queue }))).toEqual(queue === 'q' ? [2] : [])
   })

@@ -21,9 +21,9 @@ it.each([
   const counts = (bytesMax: number) =>
     world.machine.streams
       .planRead('s', { identity, offsets: [], waitMs: 0 }, bytesMax, Infinity)!
-      .runs.map(({ count }) => count)
+      .ranges.map(({ count }) => count)
   expect(counts(Infinity)).toEqual([2, 1, 1, 1, 2])
-  expect(world.machine.streams.totals.tailRuns).toBe(5)
+  expect(world.machine.streams.totals.tailRanges).toBe(5)
   // A page ends with the batch that fills it.
   expect([1, 64 * KIB, 64 * KIB + 1].map(counts)).toEqual([[2], [2], [2, 1]])
 })

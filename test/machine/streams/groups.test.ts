@@ -33,7 +33,7 @@ function groupScene({ world = undefined as World | undefined, segmentBytes = lim
     stats: (queue = 's.g') => machine.queues.stats(queue)!,
     /** What a leader would propose now, with up to `most` messages. Undefined if the group needs no feed. */
     nextFeed(most = 1_000): FeedFrame | undefined {
-      const plan = machine.streamGroups.planFeed(id!)
+      const plan = machine.streamGroups.planBackfill(id!)
       if (plan === undefined) return undefined
       const { queue, revision, partition, from, offset, end, room } = plan
       const messages = upTo(Math.min(most, room, end - offset)).map(() => Uint8Array.of(0, 1))
@@ -91,9 +91,9 @@ it('Offsets from before a restore do not fit a reader, since they are used again
   const { machine } = world
   const before = machine.streams.info('s')!.identity
   const read = (identity: string) => machine.streams.planRead('s', { identity, offsets: [1], waitMs: 0 }, 100, 1)
-  expect(read(before)?.runs).toHaveLength(1)
+  expect(read(before)?.ranges).toHaveLength(1)
   machine.leaveCluster(2 ** 30)
-  expect([read(before), read(machine.streams.info('s')!.identity)?.runs.length]).toEqual([undefined, 1])
+  expect([read(before), read(machine.streams.info('s')!.identity)?.ranges.length]).toEqual([undefined, 1])
 })
 
 describe('a feed', () => {
@@ -164,13 +164,13 @@ describe('a feed', () => {
     const { world, client, nextFeed } = sealedScene()
     const wait = (ms: number) => receivedOf(world.advance(ms))
     const { consumer } = client.receive('s.g', 100, 1_000)
-    expect(wait(constants.FEED_STALL_MS + 500)).toEqual([])
+    expect(wait(constants.BACKFILL_STALL_MS + 500)).toEqual([])
     world.apply({ ...nextFeed(1)!, fed: undefined })
-    expect(wait(constants.FEED_STALL_MS - 500)).toEqual([])
+    expect(wait(constants.BACKFILL_STALL_MS - 500)).toEqual([])
     expect(wait(500)).toEqual([[consumer, 0]])
     // The next receive gives the leader a new chance.
     const next = client.receive('s.g', 100, 0)
-    expect([receivedOf(next.effects), wait(constants.FEED_STALL_MS - 500)]).toEqual([[], []])
+    expect([receivedOf(next.effects), wait(constants.BACKFILL_STALL_MS - 500)]).toEqual([[], []])
     expect(wait(500)).toEqual([[next.consumer, 0]])
   })
 
@@ -228,7 +228,7 @@ describe('a feed', () => {
     for (const _ of upTo(4)) publish(small(8_000))
     client.consume('s.g', 1)
     for (let feed = nextFeed(); feed !== undefined; feed = nextFeed()) world.apply(feed)
-    expect(takenOf(stats())).toBe(constants.FEED_AHEAD_MESSAGES + 999)
+    expect(takenOf(stats())).toBe(constants.BACKFILL_AHEAD_MESSAGES + 999)
   })
 })
 

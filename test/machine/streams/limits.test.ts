@@ -1,7 +1,11 @@
 /** The limits of streams, and the bounds on the work that they cause in one entry. */
 
 import { describe, expect, it } from 'vitest'
-import { ALL_TAILS_RUNS_MAX, ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import {
+  ALL_TAILS_RANGES_MAX,
+  ROUTING_PER_ENTRY_MAX,
+  WORK_PER_ENTRY_MAX,
+} from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
@@ -72,14 +76,14 @@ describe('all streams together', () => {
     )
     expect(codesOf(transact('t', 'other', 't'))).toEqual(['QueueFull'])
     expect(codesOf(publish(small(2), [later, { delayMs: 8 }]))).toEqual(['QueueFull'])
-    expect(machine.streams.totals.delayedRuns).toBe(limits.delayedBatchesMax)
+    expect(machine.streams.totals.delayedRanges).toBe(limits.delayedBatchesMax)
     expect(machine.queues.stats('q')!.delayed).toBe(most)
 
     expect(codesOf(client.publish('t'))).toEqual([])
     expect(held('s.0').next).toBe(1)
     client.control({ type: 'deleteStream', stream: 's.1' })
     expect(codesOf(transact('other'))).toEqual([])
-    expect(machine.streams.totals.delayedRuns).toBe(limits.delayedBatchesMax - most)
+    expect(machine.streams.totals.delayedRanges).toBe(limits.delayedBatchesMax - most)
     expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 
@@ -89,14 +93,14 @@ describe('all streams together', () => {
     for (let i = 0; i < 100; i++) declare(`s.${i}`)
     client.control({ type: 'declareStream', stream: 'slow', retention: {} })
     world.apply({ ...client.publishFrame('other'), attributes: { stream: 'slow' } })
-    const count = ALL_TAILS_RUNS_MAX / 100
+    const count = ALL_TAILS_RANGES_MAX / 100
     const effects = publish(
       small(count),
       small(count).map((_, i) => ({ key: `${i}` })),
     )
     expect(effects.filter(({ type }) => type === 'seal')).toHaveLength(100)
     expect(machine.streams.totals.segments).toBe(100)
-    expect(machine.streams.totals.tailRuns / ALL_TAILS_RUNS_MAX).toBeCloseTo(0.5)
+    expect(machine.streams.totals.tailRanges / ALL_TAILS_RANGES_MAX).toBeCloseTo(0.5)
     expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 })

@@ -39,9 +39,9 @@ it('A reader gets the messages of all partitions in the order in which they were
   const index = world.entries.length
   world.advance(5)
   const { identity } = world.machine.streams.info('s')!
-  const { runs } = world.machine.streams.planRead('s', { identity, offsets: [], waitMs: 0 }, Infinity, Infinity)!
+  const { ranges } = world.machine.streams.planRead('s', { identity, offsets: [], waitMs: 0 }, Infinity, Infinity)!
   const published = [index - 1, index].flatMap((each) => keys.map((_, position) => [each, position]))
-  expect(runs.map((run) => [run.index, run.position])).toEqual([...published, [index - 2, 0]])
+  expect(ranges.map((run) => [run.index, run.position])).toEqual([...published, [index - 2, 0]])
 })
 
 it('An append waits while its session cannot retain the offset', () => {

@@ -34,7 +34,7 @@ describe('a retention by age', () => {
     expect(held().first).toBe(0)
     expect(runTimers()).toBe(1)
     expect(held()).toEqual({ first: 3, next: 3, bytes: 0 })
-    expect([world.machine.nextTimerMs(), world.machine.streams.totals.tailRuns]).toEqual([undefined, 0])
+    expect([world.machine.nextTimerMs(), world.machine.streams.totals.tailRanges]).toEqual([undefined, 0])
   })
 
   it('takes at most one entry a second, however many batches reach their age', () => {
@@ -73,7 +73,7 @@ it('A reader learns which of its next messages are gone', () => {
       Infinity,
       Infinity,
     )
-  expect(plan(2)).toEqual({ offsets: [2], gap: [0, 2, 5], runs: [] })
-  expect(plan(2, [4])).toEqual({ offsets: [2], gap: [0, 2, 2], runs: [] })
-  expect(plan(7)).toMatchObject({ runs: [{ offset: 7, count: 3, position: 7 }] })
+  expect(plan(2)).toEqual({ offsets: [2], gap: [0, 2, 5], ranges: [] })
+  expect(plan(2, [4])).toEqual({ offsets: [2], gap: [0, 2, 2], ranges: [] })
+  expect(plan(7)).toMatchObject({ ranges: [{ offset: 7, count: 3, position: 7 }] })
 })

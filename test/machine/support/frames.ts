@@ -1,6 +1,10 @@
 /** Frames as plain objects for tests, and their encoding. */
 
-import { encodeFeedFrame, type FedMessages, type Feed } from '../../../node/machine/entry/feed-frame.ts'
+import {
+  type Backfill,
+  type BackfilledMessages,
+  encodeBackfillFrame,
+} from '../../../node/machine/entry/backfill-frame.ts'
 import { encodeFireFrame, type FiredMessage, type Firing } from '../../../node/machine/entry/fire-frame.ts'
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
 import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
@@ -42,8 +46,8 @@ interface Published extends Sender {
 /** A leader's proposal for a group. */
 export interface FeedFrame {
   readonly kind: 'feed'
-  readonly feed: Feed
-  readonly fed?: FedMessages | undefined
+  readonly feed: Backfill
+  readonly fed?: BackfilledMessages | undefined
   /** Some number of `feed` is no count. */
   readonly isMalformed?: boolean
 }
@@ -102,7 +106,7 @@ export function messageOf({ sizes, protocol }: Published, i: number): Uint8Array
 
 export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
   if (frame.kind === 'node') return encodeNodeCommand(group, frame.command)
-  if (frame.kind === 'feed') return encodeFeedFrame(group, frame.feed, frame.fed)
+  if (frame.kind === 'feed') return encodeBackfillFrame(group, frame.feed, frame.fed)
   if (frame.kind === 'fire') {
     return encodeFireFrame(
       group,

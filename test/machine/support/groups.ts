@@ -61,7 +61,7 @@ export function compareGroups(machine: Machine, model: ModelState): void {
       ({ sealed, messages }, i) => offsets[i]! >= sealed && offsets[i]! < messages.length,
     )
     expectEqual({ isStuck: hasMore && isStarved(model, group) }, { isStuck: false })
-    const plan = machine.streamGroups.planFeed(queue.id)
+    const plan = machine.streamGroups.planBackfill(queue.id)
     const isFed = plan !== undefined
     const runsAhead = model.settingOf(queue, 'ttlMs') === undefined
     const isWanted = runsAhead || isStarved(model, group) || (isFed && mayBeStarved(model, group))

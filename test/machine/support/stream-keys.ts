@@ -72,14 +72,14 @@ export function readStore(machine: Machine, name: string, from: number, snapshot
   const { identity } = machine.streams.info(name)!
   const read: [offset: number, index: number, position: number][] = []
   for (let offset = from; ; ) {
-    const { runs, searched } = machine.streams.planRead(
+    const { ranges, searched } = machine.streams.planRead(
       name,
       { identity, offsets: [offset], snapshotAt: [snapshotAt], waitMs: 0 },
       Infinity,
       countMax,
     )!
     if (searched === undefined) return undefined
-    for (const run of runs) read.push([run.offset, run.index, run.position])
+    for (const run of ranges) read.push([run.offset, run.index, run.position])
     if (searched.isAtEnd) return read
     offset = searched.end
   }

@@ -25,13 +25,13 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])
   for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ; ) {
-    const { gap, sealed, runs, ...plan } = machine.streams.planRead(
+    const { gap, sealed, ranges, ...plan } = machine.streams.planRead(
       name,
       { identity, offsets, ...(ends && { ends }), waitMs: 0 },
       bytesMax,
       countMax,
     )!
-    if ((gap ?? sealed) === undefined && runs.length === 0) return read
+    if ((gap ?? sealed) === undefined && ranges.length === 0) return read
     const next = [...plan.offsets]
     const pass = (partition: number, offset: number, count: number) => {
       expectEqual([offset, count > 0], [next[partition], true])
@@ -45,7 +45,7 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
       for (let each = offset; each < end; each++)
         if (!isInSpans(sealed.skipped, each)) read[partition]!.push([each, 0, 0])
     }
-    for (const { partition, offset, count, index, position } of runs) {
+    for (const { partition, offset, count, index, position } of ranges) {
       if (count === 0) pass(partition, next[partition]!, offset - next[partition]!)
       else pass(partition, offset, count)
       for (let i = 0; i < count; i++) read[partition]!.push([offset + i, index, position + i])
@@ -59,22 +59,22 @@ export function readPartition(machine: Machine, name: string, number: number, wi
   const view = machine.streams.partition(name, number)!
   const { first, stable, next } = view.offsets
   const end = withAborted ? next : stable
-  const { runs } = first < end ? view.plan(first, end, Infinity, Infinity, withAborted) : { runs: [] }
-  return runs.flatMap(({ offset, count, index, position }) => {
+  const { ranges } = first < end ? view.plan(first, end, Infinity, Infinity, withAborted) : { ranges: [] }
+  return ranges.flatMap(({ offset, count, index, position }) => {
     return Array.from({ length: count }, (_, i): ReadMessage => [offset + i, index, position + i])
   })
 }
 
 /** Expects that the seal has the next messages of its partition, and adopts it. */
-export function followSeal(model: ModelState, { before, segment, runs }: Seal): void {
+export function followSeal(model: ModelState, { before, segment, ranges }: Seal): void {
   const [id, number] = segment.name.split('-').map(Number)
   const stream = [...model.streams, ...model.changedStreams].find((each) => each.id === id)!
   const partition = stream.partitions[number!]!
-  expectEqual([runs.first, runs.next, segment.name], [before.next, segment.next, before.name])
-  expect(runs.first).toBeGreaterThanOrEqual(partition.sealed)
-  if (runs.first > partition.sealed) expect(runs.first).toBeLessThanOrEqual(partition.firstMax)
-  for (let i = 0; i < runs.runs; i++) {
-    const { offset, count, index, position, bytes, envelope } = runs.run(i)
+  expectEqual([ranges.first, ranges.next, segment.name], [before.next, segment.next, before.name])
+  expect(ranges.first).toBeGreaterThanOrEqual(partition.sealed)
+  if (ranges.first > partition.sealed) expect(ranges.first).toBeLessThanOrEqual(partition.firstMax)
+  for (let i = 0; i < ranges.ranges; i++) {
+    const { offset, count, index, position, bytes, envelope } = ranges.range(i)
     const messages = partition.messages.slice(offset, offset + count)
     const text = JSON.stringify([envelope.topic, envelope.exchange, envelope.key, envelope.priority])
     expectEqual(
@@ -83,7 +83,7 @@ export function followSeal(model: ModelState, { before, segment, runs }: Seal): 
     )
     expectEqual([messages.length, messages.reduce((sum, each) => sum + each.bytes, 0)], [count, bytes])
   }
-  partition.sealed = runs.next
+  partition.sealed = ranges.next
 }
 
 export function compareStreams(machine: Machine, model: ModelState): void {

@@ -28,13 +28,20 @@ export const NO_BASE: Base = { index: 0, term: 0 }
 
 /** What a log storage would recover from these entries, which follow `base`. */
 export function recoveredLog(hardState: HardState, entries: readonly Entry[], base = NO_BASE): RecoveredLog {
-  const termRuns: { firstIndex: LogIndex; term: Term }[] = []
+  const termRanges: { firstIndex: LogIndex; term: Term }[] = []
   for (const { index, term } of entries) {
-    if (term !== termRuns.at(-1)?.term) termRuns.push({ firstIndex: index, term })
+    if (term !== termRanges.at(-1)?.term) termRanges.push({ firstIndex: index, term })
   }
   const memberships = entries.filter((entry) => entry.type === EntryType.membership)
   const firstIndex = base.index + 1
-  return { hardState, firstIndex, baseTerm: base.term, lastIndex: base.index + entries.length, termRuns, memberships }
+  return {
+    hardState,
+    firstIndex,
+    baseTerm: base.term,
+    lastIndex: base.index + entries.length,
+    termRanges,
+    memberships,
+  }
 }
 
 /** `log` holds the entries after `base`. */

@@ -275,7 +275,7 @@ export class RaftLike {
 
   /** The log as the start has recovered it. */
   async #found(): Promise<State> {
-    const { hardState, firstIndex, lastIndex, baseTerm, termRuns } = this.log.recovered()
+    const { hardState, firstIndex, lastIndex, baseTerm, termRanges } = this.log.recovered()
     const log: Entry[] = []
     while (firstIndex + log.length <= lastIndex) {
       const entries = await this.world.settle(this.log.read(firstIndex + log.length, 100_000))
@@ -283,7 +283,7 @@ export class RaftLike {
       log.push(...entries)
     }
     const starts = log.filter((entry, i) => log[i - 1]?.term !== entry.term)
-    expect(termRuns).toEqual(starts.map(({ index, term }) => ({ firstIndex: index, term })))
+    expect(termRanges).toEqual(starts.map(({ index, term }) => ({ firstIndex: index, term })))
     expect(firstIndex - 1).toBeLessThanOrEqual(this.checkpoint?.mark.index ?? 0)
     expect(hardState.commit).toBeLessThanOrEqual(lastIndex)
     return { hardState, base: { index: firstIndex - 1, term: baseTerm }, log }

@@ -185,7 +185,7 @@ export class Replica {
         const read = await this.segments.reader.read(segment, offset, bytesMax, countMax)
         const before = offset
         if ('lostUntil' in read) while (offset < read.lostUntil) all.push({ offset: offset++, body: undefined })
-        for (const { messages, envelope, count, ...run } of 'runs' in read ? read.runs : []) {
+        for (const { messages, envelope, count, ...run } of 'ranges' in read ? read.ranges : []) {
           const { session, publishedMs, wallMs } = run
           for (let i = offset - run.offset; i < count; i++) {
             const [body, sequence] = [Buffer.from(messages![i]!).toString(), run.sequence + i]

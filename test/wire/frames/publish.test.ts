@@ -172,8 +172,8 @@ describe('attributes of messages', () => {
         const accepted = new PublishFrame(frame, viewOf(frame), 0)
         for (const i of [...all.keys()].reverse()) expect(accepted.attributesOf(i) ?? {}).toEqual(all[i])
         expect(all.map((_, i) => [...whole.message(i)])).toEqual(all.map((_, i) => [i]))
-        for (let i = 0; i < all.length; i = whole.runEnd(i)) {
-          for (let next = i; next < whole.runEnd(i); next++) expect(all[next]).toEqual(all[i])
+        for (let i = 0; i < all.length; i = whole.rangeEnd(i)) {
+          for (let next = i; next < whole.rangeEnd(i); next++) expect(all[next]).toEqual(all[i])
         }
       }),
     )

@@ -44,11 +44,11 @@ export function translatePermissions(
   prefixes: ReadonlySet<string>,
 ): PatternPermissions {
   const all = hosts.flatMap((host) => grantsIn(host, user) ?? [])
-  const [queues, publish] = (['queues', 'publish'] as const).map((right) =>
+  const [queues, publish] = (['queues', 'publish'] as const).map((permission) =>
     combine(
       user,
-      right,
-      all.map((each) => each[right]),
+      permission,
+      all.map((each) => each[permission]),
       prefixes,
     ),
   ) as [Combined, Combined]
@@ -174,26 +174,26 @@ interface Combined {
  * Joins the grants of all virtual hosts, and denies the other virtual hosts that the wildcards granted in `/` would
  * match.
  */
-function combine(user: string, right: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
+function combine(user: string, permission: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))
   // A denial always wins, so a virtual host of which the user may use a part cannot be denied.
   const isPartial = ({ host, patterns, names }: Grant) =>
     host.prefix !== undefined && closed.includes(allOf(host.prefix)) && patterns.length + names.length > 0
-  const canDeny = !grants.some(isPartial) && closed.length < limits.rightPatternsMax
+  const canDeny = !grants.some(isPartial) && closed.length < limits.permissionPatternsMax
   const allowed: string[] = []
   for (const grant of grants) {
     const omit = (reason: string) => grant.host.omit('permissions of', user, reason)
     const patterns = grant.patterns.filter((each) => (canDeny || !beginsWithWildcard(each)) && !patternProblem(each))
     const names = grant.names.filter((name) => !patterns.some((each) => covers(each, name)) && !patternProblem(name))
     const wanted = [...new Set([...patterns, ...names])]
-    const excess = wanted.splice(limits.rightPatternsMax - allowed.length)
+    const excess = wanted.splice(limits.permissionPatternsMax - allowed.length)
     allowed.push(...wanted)
     if (excess.length > 0)
-      omit(`'${right}' lacks ${listed(excess)}: it has ${limits.rightPatternsMax} patterns already`)
+      omit(`'${permission}' lacks ${listed(excess)}: it has ${limits.permissionPatternsMax} patterns already`)
     if (!grant.isExact || patterns.length < grant.patterns.length) {
       const later = patterns.length === 0 ? 'no name' : `only ${listed(patterns)}`
       omit(
-        `beyond the names in the file, '${right}' covers ${later}: a wider pattern would allow more than RabbitMQ does`,
+        `beyond the names in the file, '${permission}' covers ${later}: a wider pattern would allow more than RabbitMQ does`,
       )
     }
   }

@@ -23,7 +23,7 @@ import { type PatternPermissions, translatePermissions } from './permissions.ts'
 type User = NonNullable<Definitions['users']>[number]
 
 const DIGEST_BYTES = { sha256: 32, sha512: 64 } as const
-const RIGHTS = ['queues', 'publish', 'subscribe'] as const
+const PERMISSIONS = ['queues', 'publish', 'subscribe'] as const
 /** Every user may log in to the dashboard, which is what `management` allows. */
 const KNOWN_TAGS = ['administrator', 'monitoring', 'management']
 
@@ -140,7 +140,7 @@ function changesForNewHosts(
   if (!WRAPPED_PASSWORD_HASH.test(known.password ?? '')) {
     const reached = newPrefixes
       .map(allOf)
-      .filter((all) => RIGHTS.some((right) => isAllowed({ rights, denied }, right, all)))
+      .filter((all) => PERMISSIONS.some((permission) => isAllowed({ rights, denied }, permission, all)))
     if (reached.length > 0 && !rights.admin) {
       omit(`its patterns also cover new virtual hosts. Use 'meshmq user deny' to exclude ${reached.join(', ')}`)
     }
@@ -148,22 +148,22 @@ function changesForNewHosts(
   }
   const changed = { rights: { ...rights }, denied: { ...denied } }
   const isNew = (pattern: string) => pattern.includes('.') && newPrefixes.includes(pattern.split('.')[0]!)
-  for (const right of ['queues', 'publish'] as const) {
-    const [own = [], added] = [rights[right], wanted.rights[right].filter(isNew)]
+  for (const permission of ['queues', 'publish'] as const) {
+    const [own = [], added] = [rights[permission], wanted.rights[permission].filter(isNew)]
     const reaches = (all: string) =>
       own.some((each) => beginsWithWildcard(each) || (isNew(each) && overlaps(each, all)))
     const closed = newPrefixes.map(allOf).filter((all) => !added.includes(all) && reaches(all))
     if (added.some((pattern) => closed.some((all) => covers(all, pattern)))) {
-      omit(`it gets no '${right}' for a part of a new virtual host, since its wildcards would cover the rest`)
+      omit(`it gets no '${permission}' for a part of a new virtual host, since its wildcards would cover the rest`)
     }
-    const deadLetters = right === 'queues' && closed.length > 0 ? [DEAD_LETTERS] : []
-    changed.rights[right] = [...new Set([...own, ...added])]
-    changed.denied[right] = [
+    const deadLetters = permission === 'queues' && closed.length > 0 ? [DEAD_LETTERS] : []
+    changed.rights[permission] = [...new Set([...own, ...added])]
+    changed.denied[permission] = [
       ...new Set([
-        ...(denied[right] ?? []),
+        ...(denied[permission] ?? []),
         ...closed,
         ...deadLetters,
-        ...wanted.denied[right].filter((each) => isNew(each) && !each.endsWith('#')),
+        ...wanted.denied[permission].filter((each) => isNew(each) && !each.endsWith('#')),
       ]),
     ]
   }

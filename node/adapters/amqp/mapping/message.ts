@@ -28,14 +28,14 @@ const SHORT_BYTES_MAX = 255
 const plainEncodings: ReadonlySet<string> = new Set(['identity', 'binary', '8bit', '7bit', 'utf-8', 'utf8', 'us-ascii'])
 
 /** Caches the stored form of the latest AMQP properties, since consecutive messages often have the same ones. */
-let latest: { readonly host: Namespace; readonly properties: Uint8Array; readonly kept: Uint8Array } | undefined
+let cached: { readonly host: Namespace; readonly properties: Uint8Array; readonly kept: Uint8Array } | undefined
 
 /** Encodes the message for the cluster. Throws AmqpError, or MeshError `PayloadTooLarge`. */
 export function messageOf(host: Namespace, { properties, body }: Content): Uint8Array {
-  if (latest?.host !== host || !isEqual(latest.properties, properties)) {
-    latest = { host, properties, kept: keptOf(host, properties) }
+  if (cached?.host !== host || !isEqual(cached.properties, properties)) {
+    cached = { host, properties, kept: keptOf(host, properties) }
   }
-  return encodeBytes(latest.kept, body, Buffer.allocUnsafe)
+  return encodeBytes(cached.kept, body, Buffer.allocUnsafe)
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -25,10 +25,10 @@ export function withDeaths(
 ): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)
   // A republished dead letter still has its `x-death` header, and the counts continue from there.
-  const former = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
+  const previous = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
   const keys = Array.isArray(headers.CC) ? keysOfList(headers.CC) : []
-  const rows = deaths.map((death) => rowOf(host, death, former, expiration, keys))
-  const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
+  const rows = deaths.map((death) => rowOf(host, death, previous, expiration, keys))
+  const others = previous.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
   const first = headers['x-first-death-reason'] === undefined ? deathHeadersOf('first', oldest) : {}
   // A dead-letter routing key replaces all of the publisher's keys.
@@ -48,7 +48,7 @@ export function withDeaths(
 function rowOf(
   host: Namespace,
   death: DeadLetterNotice,
-  former: readonly Table[],
+  previous: readonly Table[],
   expiration: string | undefined,
   keys: readonly string[],
 ): Table {
@@ -65,7 +65,7 @@ function rowOf(
     time: new Date(firstWallMs ?? wallMs),
     ...(isFirst && expiration !== undefined && { 'original-expiration': expiration }),
   }
-  const known = former.find((each) => isSame(each, row))
+  const known = previous.find((each) => isSame(each, row))
   return known === undefined ? row : { ...known, count: row.count + countOf(known) }
 }
 

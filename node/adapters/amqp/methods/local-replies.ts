@@ -5,11 +5,11 @@
 import type { Content } from '../codec/types.ts'
 
 /** Returns whether the requester has accepted the reply. */
-type Take = (reply: Content) => boolean
+type Accept = (reply: Content) => boolean
 
 export class LocalReplies {
   readonly #mayReply: (user: string, address: string) => boolean
-  readonly #requesters = new Map<string, Take>()
+  readonly #requesters = new Map<string, Accept>()
 
   /** `mayReply` says whether the user has permission to send to this address. */
   constructor(mayReply: (user: string, address: string) => boolean) {
@@ -17,14 +17,14 @@ export class LocalReplies {
   }
 
   /** Registers a requester's address. Returns the function that unregisters it. */
-  register(address: string, take: Take): () => void {
-    this.#requesters.set(address, take)
+  register(address: string, accept: Accept): () => void {
+    this.#requesters.set(address, accept)
     return () => void this.#requesters.delete(address)
   }
 
   /** Returns false if the reply must go through the requester's queue. */
   pass(user: string, address: string, reply: Content): boolean {
-    const take = this.#requesters.get(address)
-    return take !== undefined && this.#mayReply(user, address) && take(reply)
+    const accept = this.#requesters.get(address)
+    return accept !== undefined && this.#mayReply(user, address) && accept(reply)
   }
 }

@@ -53,7 +53,7 @@ function declarationOf(stream: string, configs: Configs) {
  * binding that Kafka's creation would have added.
  */
 export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
-  if (view.streamMetadata(name)?.lacksBinding !== true || !may('subscribe', name)) return
+  if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name)) return
   // Ignore errors, because a consumer needs its metadata even without a quorum. The next request tries again.
   await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
 }

@@ -89,11 +89,11 @@ const group = subcommands<Plan, Answer>({
 
 async function entriesOf(
   { reads }: Plan,
-  runs: readonly EntryRange[],
+  ranges: readonly EntryRange[],
   onlyIds: boolean,
   size = new ReplySize(WRITE_REPLY_BYTES_MAX),
 ): Promise<Reply[]> {
-  return onlyIds ? runs.map(({ id }) => idText(id!)) : (await reads.entries(runs, size)).flat().map(replyOfEntry)
+  return onlyIds ? ranges.map(({ id }) => idText(id!)) : (await reads.entries(ranges, size)).flat().map(replyOfEntry)
 }
 
 function xreadgroup(plan: Plan, args: Args): Answer {
@@ -128,8 +128,8 @@ function xreadgroup(plan: Plan, args: Args): Answer {
     }
     const [rows, size] = [[] as Reply[], new ReplySize(WRITE_REPLY_BYTES_MAX)]
     for (const [i, result] of results.entries()) {
-      const { runs } = succeeded(result())
-      if (runs.length > 0 || afters[i] !== undefined) rows.push(keys[i]!, await entriesOf(plan, runs, false, size))
+      const { ranges } = succeeded(result())
+      if (ranges.length > 0 || afters[i] !== undefined) rows.push(keys[i]!, await entriesOf(plan, ranges, false, size))
     }
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY
@@ -168,7 +168,7 @@ function xclaim(plan: Plan, args: Args): Answer {
     } else throw error(`Unrecognized XCLAIM option ${quoted(args[i])}`)
   }
   const result = plan.add({ type: 'claim', ...consumer, ids, ...options })
-  return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).runs, !options.delivers)
+  return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).ranges, !options.delivers)
 }
 
 function xautoclaim(plan: Plan, args: Args): Answer {
@@ -190,8 +190,8 @@ function xautoclaim(plan: Plan, args: Args): Answer {
     delivers,
   })
   return async () => {
-    const { next, runs, dropped } = succeeded(result(), missing(args[1], args[2]))
-    return [idText(next), await entriesOf(plan, runs, !delivers), dropped.map(idText)]
+    const { next, ranges, dropped } = succeeded(result(), missing(args[1], args[2]))
+    return [idText(next), await entriesOf(plan, ranges, !delivers), dropped.map(idText)]
   }
 }
 

@@ -65,8 +65,8 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
     const needsLastEntry = range.findsEnd && hasOpenTransaction
     const entries: Entry[] = []
     for (let page = first(); !('failure' in page); ) {
-      for (const run of await reads.entries(page.runs, size))
-        for (const entry of isReversed ? run.reverse() : run) entries.push(entry)
+      for (const part of await reads.entries(page.ranges, size))
+        for (const entry of isReversed ? part.reverse() : part) entries.push(entry)
       const max = maxOf((needsLastEntry ? 1 : count) - entries.length)
       if (page.rest === undefined || max === 0 || (mayEndEarly && size.bytes > REPLY_BYTES_MAX / 4)) break
       page = reads.one({ ...operation, max, rest: page.rest })

@@ -98,7 +98,7 @@ export class Reads {
     return this.#host.redis.messagesAt(places, size.add)
   }
 
-  entries(runs: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
-    return this.#host.redis.entriesOf(runs, size.add)
+  entries(ranges: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
+    return this.#host.redis.entriesOf(ranges, size.add)
   }
 }

@@ -45,7 +45,7 @@ interface Watch extends SoughtJob {
 
 export class JobWaits {
   readonly #source: MessageSource
-  readonly #lacksMessages: () => boolean
+  readonly #isMissingMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
   /**
    * Maps each poll that waits for the replica to catch up to its job's watch. That watch began no later than the poll
@@ -60,9 +60,9 @@ export class JobWaits {
   #cancelPause: (() => void) | undefined
 
   /** `lacksMessages`: whether this node's log lacks queued messages, which a search would not find. */
-  constructor(source: MessageSource, lacksMessages: () => boolean) {
+  constructor(source: MessageSource, isMissingMessages: () => boolean) {
     this.#source = source
-    this.#lacksMessages = lacksMessages
+    this.#isMissingMessages = isMissingMessages
   }
 
   /**
@@ -195,7 +195,7 @@ export class JobWaits {
       // A page or an entry could not be read. That proves nothing, and the next sweep tries again.
       return
     }
-    const isConclusive = watches.some(({ place }) => place === undefined) && !this.#lacksMessages()
+    const isConclusive = watches.some(({ place }) => place === undefined) && !this.#isMissingMessages()
     for (const watch of watches.filter(({ isOver }) => !isOver)) {
       watch.sweptIndex = appliedIndex
       watch.misses = watch.place === undefined && isConclusive ? watch.misses + 1 : 0

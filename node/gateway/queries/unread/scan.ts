@@ -140,11 +140,11 @@ async function* scanDelayed(
   for (const index of Float64Array.from(byIndex.keys()).sort()) {
     const entry = bodies.isLost(index) ? undefined : await bodies.entryAt(index)
     const messages: Scanned['messages'][number][] = []
-    for (const { run, isByClock } of byIndex.get(index)!) {
-      for (let { position } = run; position < run.position + run.count; position++) {
+    for (const { range, isByClock } of byIndex.get(index)!) {
+      for (let { position } = range; position < range.position + range.count; position++) {
         const message = entry && reader.read(entry, position, 1)
         if (message !== undefined)
-          messages.push({ message, location: { index, position, dueMs: run.dueMs, isByClock } })
+          messages.push({ message, location: { index, position, dueMs: range.dueMs, isByClock } })
       }
     }
     yield { messages, next: [DELAYED, index + 1, 0] }

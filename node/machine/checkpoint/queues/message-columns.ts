@@ -35,7 +35,7 @@ import {
   isSameMetadata,
   type MessageMetadata,
 } from '../../backlog/message-metadata.ts'
-import { FRONT_INDEX, type MessageRun } from '../../backlog/order-key.ts'
+import { FRONT_INDEX, type MessageRange } from '../../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../../base/constants.ts'
 import type { IndexSet } from '../../base/index-set.ts'
 import { InvariantError } from '../../base/invariant-error.ts'
@@ -44,7 +44,7 @@ import type { LiveMessages } from '../../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
 
-export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
+export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
 /** The flags of metadata, besides 1 for a dead letter and 2 for a priority or key. */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]

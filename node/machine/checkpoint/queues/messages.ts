@@ -5,7 +5,7 @@
 import type { CapturedUnkeyed } from '../../backlog/backlog.ts'
 import { type CapturedKeyed, hasKey } from '../../backlog/keyed-messages.ts'
 import type { CapturedMessages } from '../../backlog/message-fifo.ts'
-import { isBehind, type MessageRun } from '../../backlog/order-key.ts'
+import { isBehind, type MessageRange } from '../../backlog/order-key.ts'
 import type { SortedMessages } from '../../backlog/sorted-messages.ts'
 import type { UnackedDeliveries } from '../../backlog/unacked.ts'
 import { ATTEMPTS_MAX } from '../../base/constants.ts'
@@ -34,7 +34,7 @@ export const messageSections = {
     restore: restoreOpen,
   },
   returned: {
-    capture: captureHeaps(({ lists, suspects }) => [...lists.map(({ returned }) => returned), ...suspects]),
+    capture: captureHeaps(({ lists, possiblePoison }) => [...lists.map(({ returned }) => returned), ...possiblePoison]),
     restore: restoreRequeued({ isDelayed: false }),
   },
   delayed: { capture: captureHeaps(({ delayed }) => [delayed]), restore: restoreRequeued({ isDelayed: true }) },
@@ -43,18 +43,18 @@ export const messageSections = {
   ready: {
     capture: (capture) =>
       flatMap(capture.backlogs, ([id, { lists }]) =>
-        lists.map(({ ready }) => ready && new RunRows(id, ready, writerOf(capture, true), false)),
+        lists.map(({ ready }) => ready && new RangeRows(id, ready, writerOf(capture, true), false)),
       ),
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into, true)]
-      let before: MessageRun | undefined
+      let before: MessageRange | undefined
       for (let row = 0; row < rows; row++) {
-        const run = runOf(messageColumns.read(from), from.uint32(), 0)
-        const isInOrder = before === undefined || isBehind(run, before) || followsRefused(run, before)
-        ensure(run.count > 0 && isInOrder, 'a run of messages is empty or out of order')
-        before = run
-        backlog.append(run)
-        into.copies += run.count
+        const range = rangeOf(messageColumns.read(from), from.uint32(), 0)
+        const isInOrder = before === undefined || isBehind(range, before) || followsRefused(range, before)
+        ensure(range.count > 0 && isInOrder, 'a range of messages is empty or out of order')
+        before = range
+        backlog.append(range)
+        into.copies += range.count
       }
     },
   },
@@ -62,16 +62,16 @@ export const messageSections = {
     *capture(capture) {
       for (const { id, backlog } of capture.queues) {
         const keyed = yield* backlog.captureKeyed()
-        yield keyed && new RunRows(id, keyed, writerOf(capture), true)
+        yield keyed && new RangeRows(id, keyed, writerOf(capture), true)
       }
     },
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
       for (let row = 0; row < rows; row++) {
-        const run = runOf(messageColumns.read(from), from.uint32(), from.integer())
-        ensure(run.count > 0 && hasKey(run.metadata), 'a message has no key')
-        backlog.restoreKeyed(run)
-        into.copies += run.count
+        const range = rangeOf(messageColumns.read(from), from.uint32(), from.integer())
+        ensure(range.count > 0 && hasKey(range.metadata), 'a message has no key')
+        backlog.restoreKeyed(range)
+        into.copies += range.count
       }
     },
   },
@@ -83,9 +83,9 @@ export const messageSections = {
     restore(from, rows, into) {
       const [stream, messageColumns] = [streamById.read(from, into), readerOf(into)]
       for (let row = 0; row < rows; row++) {
-        const [dueMs, run] = [from.number(), runOf(messageColumns.read(from), 1, from.integer())]
-        ensure(dueMs === 0 && run.metadata?.isDead === true, 'a dead letter for a stream is delayed or has no record')
-        into.state.streamDeadLetters.add(stream, run)
+        const [dueMs, range] = [from.number(), rangeOf(messageColumns.read(from), 1, from.integer())]
+        ensure(dueMs === 0 && range.metadata?.isDead === true, 'a dead letter for a stream is delayed or has no record')
+        into.state.streamDeadLetters.add(stream, range)
       }
     },
   },
@@ -116,9 +116,9 @@ function restoreRequeued({ isDelayed }: { readonly isDelayed: boolean }): Sectio
       const attempts = from.integer()
       // A delivery that reached no handler is not an attempt, so a requeued message may have 0 attempts.
       const isUnattempted = attempts === 0 && into.state.rules.countsFailures
-      const run = runOf(columns, 1, isUnattempted ? 0 : attemptsOf(attempts))
-      backlog.hold(run)
-      backlog.requeue(run, dueMs)
+      const range = rangeOf(columns, 1, isUnattempted ? 0 : attemptsOf(attempts))
+      backlog.hold(range)
+      backlog.requeue(range, dueMs)
     }
     into.copies += rows
   }
@@ -130,7 +130,7 @@ function restoreNotEnqueued(add: 'postpone' | 'schedule'): SectionCodec['restore
     const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
     for (let row = 0; row < rows; row++) {
       const dueMs = from.number()
-      backlog[add](runOf(messageColumns.read(from), 1, 0), dueMs)
+      backlog[add](rangeOf(messageColumns.read(from), 1, 0), dueMs)
       ensure(from.integer() === 0, 'a message was delivered before it was enqueued')
     }
     into.copies += rows
@@ -154,11 +154,11 @@ function restoreOpen(from: ChunkReader, rows: number, into: Restoration): void {
     const isRising = open.size === 0 || delivery > open.deliveryAt(open.endRow - 1)
     if (!isRising || delivery >= consumer.nextDelivery) throw new CheckpointFormatError('a delivery out of order')
     const attempts = attemptsOf(Math.floor(mixed / 2))
-    const run = runOf(columns, 1, attempts)
-    open.add(delivery, run, attempts, deadlineMs, startMs)
+    const range = rangeOf(columns, 1, attempts)
+    open.add(delivery, range, attempts, deadlineMs, startMs)
     if (queue.deleted) continue
-    queue.backlog.hold(run)
-    if (consumer.isSqsReceive) indexDelivery(consumer, run)
+    queue.backlog.hold(range)
+    if (consumer.isSqsReceive) indexDelivery(consumer, range)
   }
   session.open += rows
   if (channel !== undefined) {
@@ -174,12 +174,12 @@ function restoreOpen(from: ChunkReader, rows: number, into: Restoration): void {
  * Before the rule `ordersRefusedPublishes`, a message that a full queue refused and dead-lettered was enqueued before
  * the later messages of the same frame, although its order key sorts after them.
  */
-function followsRefused(run: MessageRun, before: MessageRun): boolean {
-  return run.orderIndex === 0 && before.orderIndex === run.index && before.index === run.index
+function followsRefused(range: MessageRange, before: MessageRange): boolean {
+  return range.orderIndex === 0 && before.orderIndex === range.index && before.index === range.index
 }
 
 /** Copies field by field, since object spread is 40 times slower and there may be millions of rows. */
-function runOf(columns: MessageColumns, count: number, attempts: number): MessageRun {
+function rangeOf(columns: MessageColumns, count: number, attempts: number): MessageRange {
   const { index, position, orderIndex, orderNumber, metadata } = columns
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
 }
@@ -225,7 +225,7 @@ class OpenRows implements Rows {
     const row = this.#row
     const delivery = open.deliveryAt(row)
     const deadlineMs = open.deadlineAt(row)
-    const message = open.runAt(row, row + 1)
+    const message = open.rangeAt(row, row + 1)
     out.number(delivery - this.#delivery)
     this.#messageColumns.write(out, message, message.count)
     const startMs = this.#hasStarts ? open.startAt(row) : 0
@@ -278,26 +278,26 @@ class HeapRows extends MessageRows {
 
   write(out: ChunkWriter): void {
     out.number(this.#messages.dueMs)
-    const run = this.#messages.take()
-    this.messageColumns.write(out, run, run.count)
-    out.number(run.attempts)
+    const range = this.#messages.take()
+    this.messageColumns.write(out, range, range.count)
+    out.number(range.attempts)
     out.count(HEAP_WORK)
   }
 }
 
-/** Runs of a queue's messages: those with keys, key by key, or those without keys that were never delivered. */
-class RunRows extends MessageRows {
+/** Ranges of a queue's messages: those with keys, key by key, or those without keys that were never delivered. */
+class RangeRows extends MessageRows {
   readonly #messages: CapturedKeyed | CapturedMessages
   readonly #hasAttempts: boolean
 
   constructor(
     queue: number,
-    runs: CapturedKeyed | CapturedMessages,
+    ranges: CapturedKeyed | CapturedMessages,
     columns: MessageColumnWriter,
     hasAttempts: boolean,
   ) {
     super(queue, columns)
-    this.#messages = runs
+    this.#messages = ranges
     this.#hasAttempts = hasAttempts
   }
 
@@ -306,10 +306,10 @@ class RunRows extends MessageRows {
   }
 
   write(out: ChunkWriter): void {
-    const run = this.#messages.next()
-    this.messageColumns.write(out, run, run.count)
-    out.number(run.count)
-    if (this.#hasAttempts) out.number(run.attempts)
+    const range = this.#messages.next()
+    this.messageColumns.write(out, range, range.count)
+    out.number(range.count)
+    if (this.#hasAttempts) out.number(range.attempts)
     out.count(this.#hasAttempts ? HEAP_WORK : READY_WORK)
   }
 }

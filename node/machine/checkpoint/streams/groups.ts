@@ -16,7 +16,7 @@ export const streamGroupSections = {
       queue: queueByName,
       stream: streamByName,
       match: joined('\0'),
-      ...allOf(['revision', 'missed', 'turn', 'takenMs', 'heldCount', 'heldBytes', 'fedMs'], real),
+      ...allOf(['revision', 'missed', 'turn', 'takenMs', 'heldCount', 'heldBytes', 'backfilledMs'], real),
     },
     rows: ({ state }) => map(state.groups.values(), ({ queue, stream, cursor }) => ({ ...cursor, queue, stream })),
     restore({ queue, stream, ...fields }, { state }) {

@@ -8,7 +8,7 @@ import { flag, integer, streamByName, text } from '../columns.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 import { type Sections, table } from '../table.ts'
-import { storedTimestamp, timestampOf } from './runs.ts'
+import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
 export const streamKeySections = {
@@ -16,8 +16,8 @@ export const streamKeySections = {
     columns: { stream: streamByName, maxKeys: integer, maxBytes: integer, completeFrom: integer },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
-        const { maxKeys, maxBytes, latest } = stream
-        return maxKeys > 0 ? { stream, maxKeys, maxBytes, completeFrom: latest?.completeFrom ?? 0 } : undefined
+        const { maxKeys, maxBytes, compacted } = stream
+        return maxKeys > 0 ? { stream, maxKeys, maxBytes, completeFrom: compacted?.completeFrom ?? 0 } : undefined
       }),
     restore({ stream, maxKeys, maxBytes, completeFrom }) {
       ensure(
@@ -25,7 +25,7 @@ export const streamKeySections = {
         'the keys of a stream do not fit the stream',
       )
       keepKeys(stream, maxKeys, maxBytes)
-      if (stream.latest !== undefined) stream.latest.completeFrom = completeFrom
+      if (stream.compacted !== undefined) stream.compacted.completeFrom = completeFrom
     },
   }),
   keyOffsets: {
@@ -53,21 +53,21 @@ export const streamKeySections = {
   compactedPartitions: table({
     columns: { stream: streamByName, partition: integer, first: integer, completeFrom: integer },
     rows: ({ state }) =>
-      inPartitions(state, ({ latest }, at) =>
-        latest && at.stream.kind === 'compacted'
-          ? [{ ...at, first: latest.first, completeFrom: latest.completeFrom }]
+      inPartitions(state, ({ compacted }, at) =>
+        compacted && at.stream.kind === 'compacted'
+          ? [{ ...at, first: compacted.first, completeFrom: compacted.completeFrom }]
           : undefined,
       ),
     restore({ first, completeFrom, ...at }) {
-      Object.assign(present(partitionAt(at).latest, 'compacted partition'), { first, completeFrom })
+      Object.assign(present(partitionAt(at).compacted, 'compacted partition'), { first, completeFrom })
     },
   }),
-  latestMessages: {
+  compactedMessages: {
     capture: ({ state, references }) =>
-      inPartitions(state, ({ latest, next }, at) => {
-        if (latest === undefined) return undefined
-        const head = [at.stream.name, at.partition, latest.oldestPending?.offset ?? next]
-        const rows = keyRows(head, latest.rows, (out, row) => {
+      inPartitions(state, ({ compacted, next }, at) => {
+        if (compacted === undefined) return undefined
+        const head = [at.stream.name, at.partition, compacted.oldestPending?.offset ?? next]
+        const rows = keyRows(head, compacted.rows, (out, row) => {
           for (const value of [row.index, row.position, row.bytes, Number(row.isTombstone)]) out.number(value)
           for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
           out.number(storedTimestamp(row))
@@ -79,7 +79,7 @@ export const streamKeySections = {
     restore(from, rows, into) {
       const { state, references } = into
       const partition = partitionAt({ stream: streamByName.read(from, into), partition: from.integer() })
-      const [latest, pendingFrom] = [present(partition.latest, 'compacted partition'), from.integer()]
+      const [compacted, pendingFrom] = [present(partition.compacted, 'compacted partition'), from.integer()]
       for (let row = 0; row < rows; row++) {
         const [key, offset] = [from.text(), readOffset(from, partition)]
         const [index, position, bytes, isTombstone] = [from.integer(), from.uint32(), from.integer(), from.flag()]
@@ -87,8 +87,8 @@ export const streamKeySections = {
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
         if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
         const timestampMs = timestampOf(own, wallMs)
-        latest.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
-        if (offset < pendingFrom) latest.settle()
+        compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
+        if (offset < pendingFrom) compacted.settle()
       }
     },
   },

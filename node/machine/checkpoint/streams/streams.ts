@@ -1,16 +1,16 @@
-/** The streams in a checkpoint: their settings, bindings, partitions and segments, and their runs in the log. */
+/** The streams in a checkpoint: their settings, bindings, partitions and segments, and their ranges in the log. */
 
 import { isSegmentName } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
 import { type State, Stream } from '../../state/state.ts'
 import { Partition } from '../../stream/partition.ts'
-import type { StreamRun } from '../../stream/tail.ts'
+import type { StreamRange } from '../../stream/tail.ts'
 import { type Found, flatMap, map } from '../capture-steps.ts'
 import { allOf, integer, real, streamById, streamByName, text, timer } from '../columns.ts'
 import { ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Sections, table } from '../table.ts'
-import { readRuns, runRows, storedTimestamp, timestampOf } from './runs.ts'
+import { rangeRows, readRanges, storedTimestamp, timestampOf } from './ranges.ts'
 
 const CLOCKS = ['machine', 'wall'] as const
 
@@ -119,40 +119,46 @@ export const streamSections = {
       references.segments.push(segment)
     },
   }),
-  streamRuns: {
+  streamRanges: {
     capture: ({ state, references }) =>
       inPartitions(state, (partition, at) => {
         const tail = partition.tail.oldest()
-        return [runRows([at.stream.id, at.partition], tail.runs, (row) => tail.run(row), timesOf, references)]
+        return [rangeRows([at.stream.id, at.partition], tail.ranges, (row) => tail.range(row), timesOf, references)]
       }),
     restore(from, rows, into) {
       const partition = partitionAt({ stream: streamById.read(from, into), partition: from.integer() })
-      for (const run of readRuns(from, rows, into)) {
+      for (const range of readRanges(from, rows, into)) {
         const [timeMs, wallMs, back, own] = [from.number(), from.number(), from.integer(), from.number()]
-        partition.append(run, timeMs, wallMs, back === 0 ? undefined : partition.next - back, timestampOf(own, wallMs))
+        partition.append(
+          range,
+          timeMs,
+          wallMs,
+          back === 0 ? undefined : partition.next - back,
+          timestampOf(own, wallMs),
+        )
       }
     },
   },
-  delayedStreamRuns: {
+  delayedStreamRanges: {
     capture: ({ state, references }) =>
       flatMap(state.streams.values(), ({ id, delays }) =>
         CLOCKS.map((clock, number) => {
-          const runs = delays[clock].runs.toArray()
-          return runRows(
+          const ranges = delays[clock].ranges.toArray()
+          return rangeRows(
             [id, number],
-            runs.length,
-            (row) => runs[row]!,
-            (run) => [run.dueMs, run.partition],
+            ranges.length,
+            (row) => ranges[row]!,
+            (range) => [range.dueMs, range.partition],
             references,
           )
         }),
       ),
     restore(from, rows, into) {
       const [stream, clock] = [streamById.read(from, into), present(CLOCKS[from.integer()], 'clock')]
-      for (const run of readRuns(from, rows, into)) {
+      for (const range of readRanges(from, rows, into)) {
         const [dueMs, partition] = [from.number(), from.integer()]
         present(stream.partitions[partition], 'partition')
-        delay(into.state, stream, clock, { ...run, dueMs, partition, slot: -1 })
+        delay(into.state, stream, clock, { ...range, dueMs, partition, slot: -1 })
       }
     },
   },
@@ -177,9 +183,14 @@ export const streamSections = {
   }),
 } satisfies Sections
 
-/** The further numbers of a stream's run: its times, and the distance to the previous offset of its key (0: none). */
-function timesOf(run: StreamRun): number[] {
-  return [run.timeMs, run.wallMs, run.previous === undefined ? 0 : run.offset - run.previous, storedTimestamp(run)]
+/** The further numbers of a stream's range: its times, and the distance to the previous offset of its key (0: none). */
+function timesOf(range: StreamRange): number[] {
+  return [
+    range.timeMs,
+    range.wallMs,
+    range.previous === undefined ? 0 : range.offset - range.previous,
+    storedTimestamp(range),
+  ]
 }
 
 function* spansOf(partition: Partition): Iterable<readonly [producer: number, Iterable<readonly [number, number]>]> {
@@ -202,12 +213,12 @@ export function finishStreams({ state, delayTimers }: Restoration): void {
       const isWhole = (segments.at(-1)?.next ?? tail.first) === tail.first
       ensure(isWhole && first >= (segments[0] ?? tail).first && first <= next, 'a partition lacks messages')
       state.streamTotals.count(partition, 1)
-      state.streamTotals.countCompacted(stream, partition.latest, 1)
+      state.streamTotals.countCompacted(stream, partition.compacted, 1)
     }
     // The stored time is later than the first due time if more messages were due than one entry could append.
     for (const clock of CLOCKS) {
-      const { runs, timer } = stream.delays[clock]
-      if (runs.size > 0) timersOf(state, clock).set(timer, times[clock])
+      const { ranges, timer } = stream.delays[clock]
+      if (ranges.size > 0) timersOf(state, clock).set(timer, times[clock])
     }
   }
 }

@@ -152,7 +152,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
     const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
     if (lockOut !== undefined) return lockOut
     const hasRows = partitions.some(
-      (each) => each.first < each.next || (each.latest?.rows.size ?? 0) + each.openSpans > 0,
+      (each) => each.first < each.next || (each.compacted?.rows.size ?? 0) + each.openSpans > 0,
     )
     if (hasRows || groups.size + maxKeys + delayed > 0) {
       return precondition(`'${name}' has messages, groups or keys, so its compaction cannot be turned on or off`)
@@ -192,15 +192,19 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > partition.next) {
     return { code: 'OffsetGone', message: `the offset must be a whole number from 0 to ${partition.next}` }
   }
-  const { latest } = partition
+  const { compacted } = partition
   state.streamTotals.count(partition, -1)
   // In a compacted partition, the pending rows are not trimmed, because their transactions may still be open.
-  if (latest === undefined) partition.trim(offset as number)
-  else latest.first = Math.max(latest.first, Math.min(offset as number, latest.oldestPending?.offset ?? partition.next))
+  if (compacted === undefined) partition.trim(offset as number)
+  else
+    compacted.first = Math.max(
+      compacted.first,
+      Math.min(offset as number, compacted.oldestPending?.offset ?? partition.next),
+    )
   state.streamTotals.count(partition, 1)
   state.walked += applyRetention(state, stream)
   context.markChanged(stream)
-  return { result: { first: (latest ?? partition).first } }
+  return { result: { first: (compacted ?? partition).first } }
 })
 
 export const addStreamBinding = onStream(({ state }, stream, session, { pattern }) => {
@@ -230,7 +234,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   if (fields.ifLatest === true && stream.kind !== 'store') return precondition(notAStoreText(stream.name))
   const hasPending =
     state.streamDeadLetters.of(stream.id) !== undefined ||
-    stream.partitions.some(({ latest }) => latest?.oldestPending !== undefined)
+    stream.partitions.some(({ compacted }) => compacted?.oldestPending !== undefined)
   if (ifEmpty === true && (hasPending || stream.delayed + messageCount(partitionStatsOf(stream)) > 0)) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
@@ -249,9 +253,9 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
-    state.streamTotals.countCompacted(stream, partition.latest, -1)
+    state.streamTotals.countCompacted(stream, partition.compacted, -1)
   }
-  state.streamTotals.delayedRuns -= stream.delays.machine.runs.size + stream.delays.wall.runs.size
+  state.streamTotals.delayedRanges -= stream.delays.machine.ranges.size + stream.delays.wall.ranges.size
   state.streamTotals.delayedBytes -= stream.delayedSums.keyed.bytes + stream.delayedSums.keyless.bytes
   state.timers.stop(stream.ageCheck)
   clearKeyTtl(state, stream)

@@ -3,15 +3,15 @@
 import { concat, type Found, flatMap, map } from '../../checkpoint/capture-steps.ts'
 import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer } from '../../checkpoint/columns.ts'
 import { ensure, present } from '../../checkpoint/format.ts'
-import { readRuns, runRows } from '../../checkpoint/streams/runs.ts'
+import { rangeRows, readRanges } from '../../checkpoint/streams/ranges.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import type { State } from '../../state/state.ts'
-import type { LoggedRun } from '../../stream/tail.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
 import { openTransaction } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
-/** The runs of committed transactions have this number in place of a producer id. */
+/** The ranges of committed transactions have this number in place of a producer id. */
 const COMMITTED = -1
 
 const producerById = byId('producer', (id, { state }) => kafkaOf(state).producers.get(id))
@@ -98,13 +98,13 @@ export const producerSections = {
       present(offsets, 'group of a transaction').set(partitionKey(row.stream, row.partition), row)
     },
   }),
-  transactionRuns: {
+  transactionRanges: {
     *capture({ state, references }) {
-      const rowsOf = (id: number, runs: readonly LoggedRun[]) =>
-        runRows(
+      const rowsOf = (id: number, ranges: readonly LoggedRange[]) =>
+        rangeRows(
           [id],
-          runs.length,
-          (row) => runs[row]!,
+          ranges.length,
+          (row) => ranges[row]!,
           () => [],
           references,
         )
@@ -113,11 +113,11 @@ export const producerSections = {
     },
     restore(from, rows, into) {
       const [{ producers }, id] = [kafkaOf(into.state), from.number()]
-      for (const run of readRuns(from, rows, into)) {
-        ensure(run.index !== 0, 'a transaction holds a marker')
-        producers.heldMessages += run.count
-        if (id === COMMITTED) producers.committed.push(run)
-        else countRows(into.state, present(producers.get(id), 'producer')).held.push(run)
+      for (const range of readRanges(from, rows, into)) {
+        ensure(range.index !== 0, 'a transaction holds a marker')
+        producers.heldMessages += range.count
+        if (id === COMMITTED) producers.committed.push(range)
+        else countRows(into.state, present(producers.get(id), 'producer')).held.push(range)
       }
     },
   },

@@ -8,7 +8,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { COMMITTED_ROUTING_COST } from '../../base/constants.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
-import { appendMarker, appendRun } from '../../delivery/streams.ts'
+import { appendMarker, appendRange } from '../../delivery/streams.ts'
 import { route } from '../../routing/route.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -30,8 +30,8 @@ export function openTransaction(state: State, producer: Producer, timeoutAtMs: n
 
 /**
  * Returns a rejection if `rows` more rows would exceed `limits.transactionRowsMax`, which all transactions share. A row
- * is a partition, a group or an offset in an open transaction, or a run of messages that is held back for queues or
- * other streams. Such a run counts until it is routed, after the commit. Offsets with long metadata count more.
+ * is a partition, a group or an offset in an open transaction, or a range of messages that is held back for queues or
+ * other streams. Such a range counts until it is routed, after the commit. Offsets with long metadata count more.
  */
 export function transactionRowsRejection(state: State, rows: number): Rejection | undefined {
   const { producers } = kafkaOf(state)
@@ -69,7 +69,7 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
     return work
   }
   for (const [group, offsets] of transaction.offsets) storeOffsets(context, group, [...offsets.values()], producer.user)
-  for (const run of transaction.held) producers.committed.push(run)
+  for (const range of transaction.held) producers.committed.push(range)
   if (producers.committed.size > 0) state.timers.setNoLater(kafkaOf(state).committedRelease, state.timeMs)
   return work
 }
@@ -114,17 +114,17 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
   const { committed } = kafkaOf(state).producers
   let work = 0
   while (work < most && committed.size > 0) {
-    const run = committed.shift()!
-    kafkaOf(state).producers.heldMessages -= run.count
-    const { topic, key } = run.envelope
+    const range = committed.shift()!
+    kafkaOf(state).producers.heldMessages -= range.count
+    const { topic, key } = range.envelope
     const routed = route(state, topic)
     work += 1 + (routed.cost ?? 0)
     if ('code' in routed) continue
-    for (const queue of routed.queues) enqueueLogged(context, queue, run)
+    for (const queue of routed.queues) enqueueLogged(context, queue, range)
     for (const stream of routed.streams ?? []) {
       if (stream.name === topic) continue
       const partition = partitionOf(key, 0, stream.partitions.length)
-      appendRun(context, stream, partition, run)
+      appendRange(context, stream, partition, range)
     }
   }
   if (committed.size === 0) state.timers.stop(kafkaOf(state).committedRelease)

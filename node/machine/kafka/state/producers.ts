@@ -7,7 +7,7 @@ import { Deque } from '../../../../wire/collections/deque.ts'
 import type { PartitionOffset } from '../../../../wire/model/consumer-group.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
-import type { LoggedRun } from '../../stream/tail.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
 
 const CHARACTERS_PER_ROW = 256
 
@@ -35,7 +35,7 @@ export interface KafkaTransaction {
   /** For each Kafka group that was added to the transaction, the offsets to commit, by `partitionKey`. */
   readonly offsets: Map<string, Map<string, PartitionOffset & { readonly streamId: number }>>
   /** The messages for queues and other streams, which are held back until the commit. */
-  readonly held: LoggedRun[]
+  readonly held: LoggedRange[]
   readonly timeout: Timer<Due>
 }
 
@@ -100,10 +100,10 @@ export class Producers {
    * The messages of committed transactions that still have to be routed to the queues and other streams that are bound
    * to their topics.
    */
-  readonly committed = new Deque<LoggedRun>()
+  readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for `limits.producerRowsMax`. */
   rows = 0
-  /** The number of partitions, groups, offsets and held runs in all open transactions. */
+  /** The number of partitions, groups, offsets and held ranges in all open transactions. */
   transactionRows = 0
   /**
    * The number of messages that open and committed transactions hold back from the queues and other streams that are

@@ -19,10 +19,10 @@ export function extraCopyBytes(state: State, bytes: Uint8Array): number {
   // Stop at the routing budget of one entry. The rest of such a frame is not applied, and is sent again.
   for (let i = 0, end = 0; i < frame.count && cost <= ROUTING_PER_ENTRY_MAX; i = end) {
     const topic = frame.topicNumber(i)
-    end = frame.runEnd(i)
+    end = frame.rangeEnd(i)
     if (copies[topic] === undefined) {
       const routed = route(state, frame.topic(topic))
-      const sealing = 'code' in routed ? [] : (routed.streams ?? []).filter(({ latest }) => latest === undefined)
+      const sealing = 'code' in routed ? [] : (routed.streams ?? []).filter(({ compacted }) => compacted === undefined)
       copies[topic] = Math.max(0, sealing.length - 1)
       cost += routed.cost ?? 0
     }

@@ -3,19 +3,19 @@ import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
 import type { CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
-import type { StreamRun } from '../../stream/tail.ts'
-import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
+import type { StreamRange } from '../../stream/tail.ts'
+import type { PlannedRange, ReadPlan, Wanted } from './streams.ts'
 
 /** The most rows that one query may scan, and the most keys in one answer. */
 const SCAN_ROWS_MAX = 32_768
 const KEYS_MAX = 4_096
 
-/** Returns the run in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
-export function placeOf({ partitions }: Stream, offset: number): StreamRun | StreamSegment | undefined {
+/** Returns the range in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
+export function placeOf({ partitions }: Stream, offset: number): StreamRange | StreamSegment | undefined {
   const partition = partitions[0]!
   const { first, next, tail } = partition
   if (offset < first || offset >= next) return undefined
-  return offset < tail.first ? partition.segmentAt(offset) : tail.run(tail.numberAt(offset))
+  return offset < tail.first ? partition.segmentAt(offset) : tail.range(tail.numberAt(offset))
 }
 
 /**
@@ -29,23 +29,24 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const length = cursor.ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
   const offsets = Array.from({ length }, (_, number) => Math.max(0, cursor.offsets[number] ?? 0))
   // The partition whose next message is the oldest comes first.
-  const nextMsOf = (number: number) => partitions[number]!.latest!.rows.from(offsets[number]!).next().value?.timeMs ?? 0
+  const nextMsOf = (number: number) =>
+    partitions[number]!.compacted!.rows.from(offsets[number]!).next().value?.timeMs ?? 0
   const unread = offsets.flatMap((offset, number) => (offset < (partitions[number]?.stable ?? 0) ? [number] : []))
   const partition = unread.reduce((first, each) => (nextMsOf(each) < nextMsOf(first) ? each : first), unread[0] ?? 0)
   const [from, snapshotEnd] = [offsets[partition] ?? 0, snapshotAt[partition] ?? 0]
-  const { latest, stable } = partitions[partition]!
+  const { compacted, stable } = partitions[partition]!
   // A reader of one key needs no tombstones if the key has a value now: that value supersedes any missed deletion.
-  const needsTombstones = from > 0 && (key === undefined || latest!.get(key) === undefined)
-  if (needsTombstones && latest!.completeFrom > Math.max(from, snapshotEnd))
-    return { offsets, isIncomplete: true, runs: [] }
+  const needsTombstones = from > 0 && (key === undefined || compacted!.get(key) === undefined)
+  if (needsTombstones && compacted!.completeFrom > Math.max(from, snapshotEnd))
+    return { offsets, isIncomplete: true, ranges: [] }
   const wanted = { partition, offset: from, end: Math.max(from, stable) }
-  const { runs, end } = planRows(stream, wanted, bytesMax, countMax, (row) => {
+  const { ranges, end } = planRows(stream, wanted, bytesMax, countMax, (row) => {
     const isOutdated = row.replacedBy < snapshotEnd || (row.isTombstone && row.offset < snapshotEnd)
     if (isOutdated || (key === undefined ? !row.key.startsWith(prefix) : row.key !== key)) return undefined
     return partitions[partition]!.isAborted(row.offset) ? undefined : row.isTombstone ? 'tombstone' : 'message'
   })
   const isAtEnd = end === wanted.end && unread.length <= 1
-  return { offsets: offsets.with(partition, runs[0]?.offset ?? end), searched: { partition, end, isAtEnd }, runs }
+  return { offsets: offsets.with(partition, ranges[0]?.offset ?? end), searched: { partition, end, isAtEnd }, ranges }
 }
 
 /**
@@ -58,18 +59,18 @@ export function planRows(
   bytesMax: number,
   countMax: number,
   readAs: (row: CompactedRow) => 'message' | 'tombstone' | undefined,
-): { readonly runs: readonly PlannedRun[]; readonly end: number } {
+): { readonly ranges: readonly PlannedRange[]; readonly end: number } {
   const { partition } = wanted
-  const { rows, first } = partitions[partition]!.latest!
-  const runs: PlannedRun[] = []
+  const { rows, first } = partitions[partition]!.compacted!
+  const ranges: PlannedRange[] = []
   let [bytes, scanned] = [0, 0]
   for (const row of rows.from(Math.max(first, wanted.offset))) {
     const { offset, index, position, key, wallMs } = row
     if (offset >= wanted.end) break
-    if (bytes >= bytesMax || runs.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { runs, end: offset }
+    if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
     const form = readAs(row)
     if (form === undefined) continue
-    runs.push({
+    ranges.push({
       partition,
       offset,
       count: 1,
@@ -79,12 +80,12 @@ export function planRows(
     })
     bytes += row.bytes
   }
-  return { runs, end: wanted.end }
+  return { ranges, end: wanted.end }
 }
 
 /** For each partition, the first offset from which all rows were stored at this time or later. */
 export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): number[] {
-  return partitions.map(({ latest, next }) => latest!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
+  return partitions.map(({ compacted, next }) => compacted!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }
 
 /**

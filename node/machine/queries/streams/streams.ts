@@ -12,7 +12,7 @@ import type { StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { Span } from '../../stream/spans.ts'
-import { isMarker, type StreamRun } from '../../stream/tail.ts'
+import { isMarker, type StreamRange } from '../../stream/tail.ts'
 
 /** The most spans of aborted or deleted offsets that one read of a segment may skip. */
 const SPANS_MAX = 1_024
@@ -22,10 +22,10 @@ export function identityOf({ id, epoch }: Stream): string {
 }
 
 export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
-  return partitions.map(({ first, stable, next, readableEnd, confirmedEnd, bytes, latest, deleted }) => ({
-    ...(latest === undefined
+  return partitions.map(({ first, stable, next, readableEnd, confirmedEnd, bytes, compacted, deleted }) => ({
+    ...(compacted === undefined
       ? { first, next, bytes, ...(deleted?.count && { count: next - first - deleted.count }) }
-      : { first: latest.rows.first?.offset ?? next, next, bytes: latest.valueBytes, count: latest.values }),
+      : { first: compacted.rows.first?.offset ?? next, next, bytes: compacted.valueBytes, count: compacted.values }),
     ...(stable < next && { stable }),
     ...(readableEnd < stable && { readableEnd }),
     ...(confirmedEnd > stable && { confirmedEnd }),
@@ -34,7 +34,7 @@ export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
 
 export function metadataOf(stream: Stream): StreamMetadata {
   const { name, id, partitions, retention, kind, config, defaults, bindings } = stream
-  const lacksBinding = defaults?.names.includes('binding') === true && !bindings.has(name)
+  const isBindingMissing = defaults?.names.includes('binding') === true && !bindings.has(name)
   const isStore = kind === 'store'
   return {
     name,
@@ -45,7 +45,7 @@ export function metadataOf(stream: Stream): StreamMetadata {
     isStore,
     config,
     protocol: defaults?.protocol,
-    lacksBinding,
+    isBindingMissing,
   }
 }
 
@@ -55,9 +55,9 @@ export function limitsOf({ ageMs, bytes, count }: Retention): RetentionLimits {
 }
 
 export function streamInfoOf(stream: Stream): StreamInfo {
-  const { name, retention, segmentBytes, bindings, partitions, delayed, keys, latest, maxKeys, maxBytes } = stream
+  const { name, retention, segmentBytes, bindings, partitions, delayed, keys, compacted, maxKeys, maxBytes } = stream
   const oldestMs = Math.min(
-    ...partitions.map(({ oldest, latest }) => oldest?.firstWallMs ?? latest?.rows.first?.wallMs ?? Infinity),
+    ...partitions.map(({ oldest, compacted }) => oldest?.firstWallMs ?? compacted?.rows.first?.wallMs ?? Infinity),
   )
   return {
     stream: name,
@@ -66,7 +66,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     segmentBytes,
     bindings: [...bindings].sort(),
     partitions: partitionStatsOf(stream),
-    ...(maxKeys > 0 && { keys: latest?.values ?? keys!.rows.size, maxKeys }),
+    ...(maxKeys > 0 && { keys: compacted?.values ?? keys!.rows.size, maxKeys }),
     ...(maxBytes > 0 && { maxBytes }),
     ...(stream.kind === 'compacted' && { isCompacted: true }),
     delayed,
@@ -78,7 +78,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
  * Messages that are consecutive both in their partition and in the log. With a `count` of 0, the row only tells the
  * reader to continue at `offset`.
  */
-export interface PlannedRun {
+export interface PlannedRange {
   readonly partition: number
   readonly offset: number
   readonly count: number
@@ -122,18 +122,18 @@ export interface Wanted {
 export interface ReadPlan {
   /** Where the read begins in each partition. */
   readonly offsets: readonly number[]
-  /** Set if retention has removed the messages that the reader needs next. `runs` is then empty. */
+  /** Set if retention has removed the messages that the reader needs next. `ranges` is then empty. */
   readonly gap?: OffsetRange
-  /** Set if tombstones that the reader has not seen were dropped. `runs` is then empty. */
+  /** Set if tombstones that the reader has not seen were dropped. `ranges` is then empty. */
   readonly isIncomplete?: true
   /**
    * Only for compacted streams and stores: the search has covered this partition up to `end`, so the reader may
-   * continue there after it has read `runs`.
+   * continue there after it has read `ranges`.
    */
   readonly searched?: { readonly partition: number; readonly end: number; readonly isAtEnd: boolean }
-  /** Set if the next messages are in a segment file. `runs` is then empty. */
+  /** Set if the next messages are in a segment file. `ranges` is then empty. */
   readonly sealed?: SealedRange
-  readonly runs: readonly PlannedRun[]
+  readonly ranges: readonly PlannedRange[]
 }
 
 /** The next message of a partition. */
@@ -141,8 +141,8 @@ interface Head {
   readonly partition: number
   offset: number
   readonly end: number
-  /** The run of the next message. For a message in a segment, only an estimate of its time is known. */
-  run: Pick<StreamRun, 'timeMs' | 'index' | 'position'> & ({ readonly segment: StreamSegment } | StreamRun)
+  /** The range of the next message. For a message in a segment, only an estimate of its time is known. */
+  range: Pick<StreamRange, 'timeMs' | 'index' | 'position'> & ({ readonly segment: StreamSegment } | StreamRange)
 }
 
 /** Finds the next messages of a reader in all partitions. */
@@ -163,54 +163,54 @@ export function planRead(stream: Stream, cursor: StreamCursor, bytesMax: number,
     const end = Math.min(partition.stable, ends?.[number] ?? Infinity)
     if (offset >= end) continue
     if (offset < partition.first)
-      return { offsets, gap: [number, offset, Math.min(partition.first, end) - offset], runs: [] }
+      return { offsets, gap: [number, offset, Math.min(partition.first, end) - offset], ranges: [] }
     wanted.push({ partition: number, offset, end })
   }
-  return { offsets, ...planRuns(stream, wanted, bytesMax, countMax) }
+  return { offsets, ...planRanges(stream, wanted, bytesMax, countMax) }
 }
 
 /**
- * Lists the next runs of the partitions in the order in which they were stored, until they have `bytesMax` bytes or
- * `countMax` messages. The last run may exceed both. The list ends before the first sealed message.
+ * Lists the next ranges of the partitions in the order in which they were stored, until they have `bytesMax` bytes or
+ * `countMax` messages. The last range may exceed both. The list ends before the first sealed message.
  */
-export function planRuns(
+export function planRanges(
   { partitions }: Stream,
   wanted: readonly Wanted[],
   bytesMax: number,
   countMax: number,
   withAborted = false,
-): Pick<ReadPlan, 'runs' | 'sealed'> {
-  const heads = wanted.map((each): Head => ({ ...each, run: runAt(partitions[each.partition]!, each.offset) }))
-  const runs: PlannedRun[] = []
+): Pick<ReadPlan, 'ranges' | 'sealed'> {
+  const heads = wanted.map((each): Head => ({ ...each, range: rangeAt(partitions[each.partition]!, each.offset) }))
+  const ranges: PlannedRange[] = []
   for (let bytes = 0, messages = 0; heads.length > 0 && bytes < bytesMax && messages < countMax; ) {
-    const head = heads.reduce((first, each) => (isEarlier(each.run, first.run) ? each : first))
-    const { partition, offset, end, run } = head
-    if ('segment' in run) {
-      if (runs.length > 0) break
-      return { sealed: sealedRange(partitions[partition]!, head, withAborted), runs }
+    const head = heads.reduce((first, each) => (isEarlier(each.range, first.range) ? each : first))
+    const { partition, offset, end, range } = head
+    if ('segment' in range) {
+      if (ranges.length > 0) break
+      return { sealed: sealedRange(partitions[partition]!, head, withAborted), ranges }
     }
-    const count = Math.min(end, run.offset + run.count, partitions[partition]!.deletionEnd(offset)) - offset
-    const isPassed = isMarker(run) || partitions[partition]!.isSkipped(offset, withAborted)
-    if (isPassed) runs.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
-    else runs.push({ partition, offset, count, index: run.index, position: run.position + offset - run.offset })
-    bytes += run.bytes
-    // Also count the cost of finding the earliest run among many partitions.
+    const count = Math.min(end, range.offset + range.count, partitions[partition]!.deletionEnd(offset)) - offset
+    const isPassed = isMarker(range) || partitions[partition]!.isSkipped(offset, withAborted)
+    if (isPassed) ranges.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
+    else ranges.push({ partition, offset, count, index: range.index, position: range.position + offset - range.offset })
+    bytes += range.bytes
+    // Also count the cost of finding the earliest range among many partitions.
     messages += count + (heads.length >> 4)
     head.offset += count
-    if (head.offset < end) head.run = runAt(partitions[partition]!, head.offset)
+    if (head.offset < end) head.range = rangeAt(partitions[partition]!, head.offset)
     else heads.splice(heads.indexOf(head), 1)
   }
-  return { runs }
+  return { ranges }
 }
 
-function runAt(partition: Partition, offset: number): Head['run'] {
+function rangeAt(partition: Partition, offset: number): Head['range'] {
   const { tail } = partition
-  if (offset >= tail.first) return tail.run(tail.numberAt(offset))
+  if (offset >= tail.first) return tail.range(tail.numberAt(offset))
   const segment = partition.segmentAt(offset)!
   const { first, next, firstMs, lastMs } = segment
   return { segment, timeMs: firstMs + ((lastMs - firstMs) * (offset - first)) / (next - first), index: 0, position: 0 }
 }
 
-function isEarlier(a: Head['run'], b: Head['run']): boolean {
+function isEarlier(a: Head['range'], b: Head['range']): boolean {
   return (a.timeMs - b.timeMs || a.index - b.index || a.position - b.position) < 0
 }

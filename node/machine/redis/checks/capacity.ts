@@ -24,13 +24,13 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
     if (type === 'put') {
       rejection = ensureStore(context)
       const target = storeOf(state)!
-      rejection ??= keys.take({ queues: [], target, cost: 0 }, frame, i, undefined, false)
+      rejection ??= keys.reserve({ queues: [], target, cost: 0 }, frame, i, undefined, false)
     } else if (type === 'push') {
       for (; i < end; i++) rejection ??= lists.push(name, frame.countedSize(i))
     } else if (type === 'append') {
       const others = othersOf(state, name)
       for (; isStored(others) && i < end; i++) {
-        rejection ??= keys.take(others, frame, i, undefined, false) ?? lists.route(others, frame.countedSize(i))
+        rejection ??= keys.reserve(others, frame, i, undefined, false) ?? lists.route(others, frame.countedSize(i))
       }
     } else if (type === 'pop' && operation.to !== undefined) rejection = lists.move(operation, operation.to.name)
     if (rejection !== undefined) return rejection
@@ -61,7 +61,7 @@ class ListCapacity {
 
   route(route: Route, bytes: number): Rejection | undefined {
     for (const { name } of route.queues) this.#add(name, bytes)
-    return this.#capacity.take(route, bytes, false)
+    return this.#capacity.reserve(route, bytes, false)
   }
 
   push(name: string, bytes: number): Rejection | undefined {
@@ -69,7 +69,7 @@ class ListCapacity {
     const queue = queues.get(name) ?? (overrides.size > 0 ? this.#placeholder(name) : undefined)
     if (queue !== undefined) return this.route({ queues: [queue], cost: 0 }, bytes)
     this.#add(name, bytes)
-    return this.#capacity.takeInNewQueue()
+    return this.#capacity.reserveInNewQueue()
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Predicts what a transaction removes from lists, so that a full list accepts a transaction that does not make it grow. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import type { MessageRun } from '../../backlog/order-key.ts'
+import type { MessageRange } from '../../backlog/order-key.ts'
 import { locate } from '../../lifecycle/single-messages.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { kindOf, visibleKindOf } from '../commands/keys.ts'
@@ -32,7 +32,7 @@ function removalOf(state: State, queue: Queue, operation: Operation, removedBefo
   if (operation.type === 'delete') return { messages: backlog.waiting, bytes: backlog.waitingBytes }
   if (operation.type === 'remove') {
     const ready = operation.messages.map((handle) => locate(queue, handle)).filter((found) => found?.is === 'ready')
-    return { messages: ready.length, bytes: ready.reduce((sum, found) => sum + sizeOf(found!.run), 0) }
+    return { messages: ready.length, bytes: ready.reduce((sum, found) => sum + sizeOf(found!.range), 0) }
   }
   if (operation.type !== 'pop' || !isPopAllowed(state, queue, operation)) return { messages: 0, bytes: 0 }
   const messages = Math.max(0, Math.min(operation.max, countThatFits(queue), poppable(state, queue) - removedBefore))
@@ -42,10 +42,10 @@ function removalOf(state: State, queue: Queue, operation: Operation, removedBefo
 
 function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, to }: Operation<'pop'>): boolean {
   // A pop returns possible poison messages first, and these do not count towards the length limits.
-  if (backlog.suspects > 0 || (pushedAt === end && !backlog.isPlainList)) return false
+  if (backlog.possiblePoison > 0 || (pushedAt === end && !backlog.isPlainList)) return false
   return to === undefined || (to.name !== name && ['none', 'list'].includes(kindOf(state, to.name)))
 }
 
-function sizeOf(run: MessageRun | undefined): number {
-  return run?.metadata?.bytes ?? 0
+function sizeOf(range: MessageRange | undefined): number {
+  return range?.metadata?.bytes ?? 0
 }

@@ -41,7 +41,7 @@ function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rej
     } else if (operation.type === 'range' && below > 0) {
       const result = xrange(scope, operation)
       if ('failure' in result || result.rest === undefined || result.rest[1] >= below) continue
-      const returned = result.runs.reduce((sum, { count }) => sum + count, 0)
+      const returned = result.ranges.reduce((sum, { count }) => sum + count, 0)
       if (returned < operation.max || operation.isContinued === true) {
         return precondition(
           `one transaction cannot read and then remove so many entries of '${name}': use a smaller count`,

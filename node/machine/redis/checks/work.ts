@@ -6,7 +6,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import { namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../../base/constants.ts'
+import { SINGLE_MESSAGE_WORK, SKIPPED_RANGES_MAX } from '../../base/constants.ts'
 import { countOf } from '../../routing/streams.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { Entries } from '../commands/entries.ts'
@@ -91,7 +91,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
 }
 
 function workOfWalk(max: number, offsets: number): number {
-  return ROW_WORK * Math.min(max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
+  return ROW_WORK * Math.min(max, offsets) + Math.min(SKIPPED_RANGES_MAX, offsets)
 }
 
 /**

@@ -8,7 +8,7 @@ import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { SealedIds } from '../../../../wire/redis/operations.ts'
 import type { EntryRange } from '../../../../wire/redis/results.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
-import { SKIPPED_RUNS_MAX } from '../../base/constants.ts'
+import { SKIPPED_RANGES_MAX } from '../../base/constants.ts'
 import type { Stream } from '../../state/state.ts'
 import { idAt } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
@@ -16,7 +16,7 @@ import { isMarker } from '../../stream/tail.ts'
 import type { RedisGroup } from '../state/group.ts'
 
 export interface Walk {
-  readonly runs: EntryRange[]
+  readonly ranges: EntryRange[]
   /** The offset at which the walk has stopped. For a reversed walk, this is the offset after the next entry. */
   readonly next: number
   /** The walk has stopped at a sealed entry whose id is not known, and the sender must provide that id. */
@@ -81,13 +81,13 @@ export class Entries {
     const { first, next, tail, highestId } = this.partition
     if (id > highestId) return next
     if (id <= 1n) return first
-    const runsBelow = partitionPoint(tail.runs, (number) => {
-      const run = tail.run(number)
-      return idAt(run, run.offset) <= id
+    const rangesBelow = partitionPoint(tail.ranges, (number) => {
+      const range = tail.range(number)
+      return idAt(range, range.offset) <= id
     })
-    if (runsBelow > 0) {
-      const run = tail.run(runsBelow - 1)
-      return Math.max(first, run.offset + Math.min(run.count, Number(id - idAt(run, run.offset))))
+    if (rangesBelow > 0) {
+      const range = tail.range(rangesBelow - 1)
+      return Math.max(first, range.offset + Math.min(range.count, Number(id - idAt(range, range.offset))))
     }
     if (first >= tail.first) return first
     this.#offsets ??= new Map(this.#sealed?.offsets.map(([text, offset]) => [readId(text), offset]))
@@ -113,7 +113,7 @@ export class Entries {
     const { partition } = this
     const { first, stable, tail } = partition
     if (offset < first || offset >= stable || partition.isSkipped(offset)) return false
-    return offset < tail.first || !isMarker(tail.run(tail.numberAt(offset)))
+    return offset < tail.first || !isMarker(tail.range(tail.numberAt(offset)))
   }
 
   /** The offset at which the group's next read begins. */
@@ -132,25 +132,25 @@ export class Entries {
   /** Lists up to `max` entries at the offsets from `first` to below `end`, as far as they fit into the byte budget. */
   walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
     const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
-    const runs: EntryRange[] = []
-    let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
-    while (first < end && left > 0 && budget.hasCapacity(runs.length === 0) && skipsLeft > 0) {
+    const ranges: EntryRange[] = []
+    let [left, skipsLeft] = [max, SKIPPED_RANGES_MAX]
+    while (first < end && left > 0 && budget.hasCapacity(ranges.length === 0) && skipsLeft > 0) {
       const range = this.#rangeAt(isReversed ? end - 1 : first, needsIds)
       if (range === undefined)
-        return { runs, next: first, needsIds: runs.length === 0 || this.#sealed?.isFull !== true }
+        return { ranges, next: first, needsIds: ranges.length === 0 || this.#sealed?.isFull !== true }
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
-      const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
+      const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
       if (entryRange === undefined) skipsLeft--
       else {
-        runs.push(entryRange(isReversed ? end - count : first, count))
+        ranges.push(entryRange(isReversed ? end - count : first, count))
         left -= count
         budget.charge(count * size)
       }
       if (isReversed) end -= count
       else first += count
     }
-    return { runs, next: isReversed ? end : first, needsIds: false }
+    return { ranges, next: isReversed ? end : first, needsIds: false }
   }
 
   /**
@@ -164,15 +164,15 @@ export class Entries {
     if (partition.isSkipped(at)) return { first, end, size: 0 }
     const within = (from: number, count: number) => ({ first: Math.max(first, from), end: Math.min(end, from + count) })
     if (at >= tail.first) {
-      const run = tail.run(tail.numberAt(at))
+      const range = tail.range(tail.numberAt(at))
       const entryRange = (offset: number, count: number) => {
-        const place = { index: run.index, position: run.position + offset - run.offset, count }
-        return { offset, count, id: idAt(run, offset), place }
+        const place = { index: range.index, position: range.position + offset - range.offset, count }
+        return { offset, count, id: idAt(range, offset), place }
       }
       return {
-        ...within(run.offset, run.count),
-        size: run.bytes / run.count,
-        entryRange: isMarker(run) ? undefined : entryRange,
+        ...within(range.offset, range.count),
+        size: range.bytes / range.count,
+        entryRange: isMarker(range) ? undefined : entryRange,
       }
     }
     const segment = partition.segmentAt(at)!

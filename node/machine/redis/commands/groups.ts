@@ -5,7 +5,7 @@
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
-import { reportAcknowledgement } from '../../lifecycle/settle-run.ts'
+import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import type { Stream } from '../../state/state.ts'
 import { idAt } from '../../stream/envelope.ts'
 import { recordProgress } from '../counters.ts'
@@ -65,7 +65,7 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
   if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
     // The group starts before an open Kafka transaction, whose records count as new when it commits. Reads go by the
     // offset, so `lastId` may be 0 where the real id is sealed.
-    group.lastId = stable > tail.first ? idAt(tail.run(tail.numberAt(stable - 1)), stable - 1) : 0n
+    group.lastId = stable > tail.first ? idAt(tail.range(tail.numberAt(stable - 1)), stable - 1) : 0n
     group.offset = stable
   } else {
     group.lastId = after === undefined ? highestId : readId(after)
@@ -104,30 +104,30 @@ export const xreadgroupNew = onGroup<'take'>(
   ({ state, nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
     const consumer = touchConsumer(group, name, nowMs)
     const { stable, highestId } = entries.partition
-    if (group.lastId > highestId) return { runs: [] }
-    const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
-    const read = runs.reduce((sum, { count }) => sum + count, 0)
+    if (group.lastId > highestId) return { ranges: [] }
+    const { ranges, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
+    const read = ranges.reduce((sum, { count }) => sum + count, 0)
     recordProgress(state, entries.partition, group, read)
     group.offset = next
-    for (const { offset, count, id } of runs) {
+    for (const { offset, count, id } of ranges) {
       group.lastId = id! + BigInt(count - 1)
       for (let i = 0; holds && i < count; i++) {
         group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
       }
     }
-    if (holds && runs.length > 0) consumer.activeMs = nowMs
-    return { runs }
+    if (holds && ranges.length > 0) consumer.activeMs = nowMs
+    return { ranges }
   },
 )
 
 export const xreadgroupPending = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
-  const runs: EntryRange[] = []
+  const ranges: EntryRange[] = []
   for (const entry of touchConsumer(group, consumer, nowMs).pending.slice(readId(from), max)) {
-    if (!budget.hasCapacity(runs.length === 0)) break
-    runs.push(entries.entryRange(entry.offset, entry.id, budget))
+    if (!budget.hasCapacity(ranges.length === 0)) break
+    ranges.push(entries.entryRange(entry.offset, entry.id, budget))
     if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: nextDeliveryCount(entry) })
   }
-  return { runs }
+  return { ranges }
 })
 
 function nextDeliveryCount({ deliveries }: PendingEntry): number {
@@ -153,10 +153,10 @@ export const xclaim = onGroup<'claim'>((scope, found, operation) => {
   const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
   if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
   const consumer = touchConsumer(group, operation.consumer, nowMs)
-  const runs: EntryRange[] = []
+  const ranges: EntryRange[] = []
   const budget = budgetOf(scope, delivers)
   for (const id of ids.map(readId)) {
-    if (budget?.hasCapacity(runs.length === 0) === false) break
+    if (budget?.hasCapacity(ranges.length === 0) === false) break
     const pending = group.pending.get(id)
     const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
     if (offset === undefined) continue
@@ -165,10 +165,10 @@ export const xclaim = onGroup<'claim'>((scope, found, operation) => {
       const entry = { id, offset, consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
       group.hold({ ...entry, deliveries: deliveries ?? (delivers ? nextDeliveryCount(entry) : entry.deliveries) })
       consumer.activeMs = nowMs
-      runs.push(entries.entryRange(offset, id, budget))
+      ranges.push(entries.entryRange(offset, id, budget))
     }
   }
-  return { runs }
+  return { ranges }
 })
 
 export const xautoclaim = onGroup<'claimIdle'>((scope, { group, entries }, operation) => {
@@ -176,12 +176,12 @@ export const xautoclaim = onGroup<'claimIdle'>((scope, { group, entries }, opera
   const { from, max, minIdleMs, delivers } = operation
   const budget = budgetOf(scope, delivers)
   const consumer = touchConsumer(group, operation.consumer, nowMs)
-  const runs: EntryRange[] = []
+  const ranges: EntryRange[] = []
   const dropped: bigint[] = []
   for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
     const { id, offset } = entry
-    const isFull = runs.length + dropped.length === max || budget?.hasCapacity(runs.length === 0) === false
-    if (isFull || number === LOOKS_PER_CLAIM * max) return { runs, dropped, next: id }
+    const isFull = ranges.length + dropped.length === max || budget?.hasCapacity(ranges.length === 0) === false
+    if (isFull || number === LOOKS_PER_CLAIM * max) return { ranges, dropped, next: id }
     if (!entries.exists(offset)) {
       group.release(id)
       dropped.push(id)
@@ -194,8 +194,8 @@ export const xautoclaim = onGroup<'claimIdle'>((scope, { group, entries }, opera
         deliveries: delivers ? nextDeliveryCount(entry) : entry.deliveries,
       })
       consumer.activeMs = nowMs
-      runs.push(entries.entryRange(offset, id, budget))
+      ranges.push(entries.entryRange(offset, id, budget))
     }
   }
-  return { runs, dropped, next: 0n }
+  return { ranges, dropped, next: 0n }
 })

@@ -5,7 +5,7 @@
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Failure, KeyDescription } from '../../../../wire/redis/results.ts'
-import type { MessageRun } from '../../backlog/order-key.ts'
+import type { MessageRange } from '../../backlog/order-key.ts'
 import { IDLE_LIST_KEPT_MS } from '../../base/constants.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import { isIdleList } from '../../lifecycle/queues.ts'
@@ -30,7 +30,7 @@ export interface WriteScope extends ReadScope {
   /** The number of the operation's first message in the frame. */
   message: number
   /** The messages that the transaction has pushed so far, in the order of their positions. */
-  readonly pushed: MessageRun[]
+  readonly pushed: MessageRange[]
 }
 
 export const wrongKind: Failure = { failure: 'wrongKind' }
@@ -63,7 +63,7 @@ export function kindOf(state: State, name: string): KeyKind {
 export function objectKindOf(state: State, name: string): KeyKind {
   if (name === VALUE_STORE) return 'other'
   const stream = state.streams.get(name)
-  if (stream !== undefined) return stream.partitions.length === 1 && stream.latest === undefined ? 'stream' : 'other'
+  if (stream !== undefined) return stream.partitions.length === 1 && stream.compacted === undefined ? 'stream' : 'other'
   const queue = state.queues.get(name)
   if (queue === undefined || isIdleList(state, queue)) return 'none'
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
@@ -86,7 +86,7 @@ export function streamAt(state: State, name: string): Stream | Failure {
 
 /** Delayed messages and those in flight are not in the list. */
 export function listLength({ backlog }: Queue): number {
-  return backlog.ready + backlog.suspects
+  return backlog.ready + backlog.possiblePoison
 }
 
 /**

@@ -9,7 +9,7 @@ import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import type { Failure, Result } from '../../../../wire/redis/results.ts'
 import { handleOf } from '../../backlog/backlog.ts'
-import { frontKey, type MessageRun, type OrderKey, partOf } from '../../backlog/order-key.ts'
+import { frontKey, type MessageRange, type OrderKey, partOf } from '../../backlog/order-key.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
 import { BLOCKED_NAMES_MAX } from '../../base/constants.ts'
 import { mergeQueueDefaults } from '../../commands/defaults.ts'
@@ -19,12 +19,12 @@ import { endReservation, hasExpired, watchRemoval } from '../../delivery/dispatc
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { transfer } from '../../delivery/redrive.ts'
-import { runsOf } from '../../delivery/streams.ts'
+import { rangesOf } from '../../delivery/streams.ts'
 import { messagePosition } from '../../entry/entry.ts'
 import { blockPop } from '../../lifecycle/blocked-pops.ts'
 import { countUse } from '../../lifecycle/queue-expiry.ts'
 import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
-import { oldestRuns } from '../../queries/peek.ts'
+import { oldestRanges } from '../../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { pushedOf } from '../checks/validate.ts'
@@ -54,8 +54,8 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   // An earlier move of this frame may have added to the queue, so the messages need order keys to stay behind the moved
   // ones.
   const isToFront = end !== queue.pushedAt
-  for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
-    scope.pushed.push(enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined))
+  for (const range of rangesOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
+    scope.pushed.push(enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined))
   state.totals.published += count
   recountAsRouted(state, count)
   return { length: listLength(queue) }
@@ -113,7 +113,7 @@ export function poppable(state: State, queue: Queue): number {
   // removed.
   const mustWait = queue.returning > 0 || backlog.returnsMs <= state.timeMs || hasExpired(state, queue)
   if (isReserved || mustWait || queue.isPaused) return 0
-  return Math.min(backlog.suspects + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
+  return Math.min(backlog.possiblePoison + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
 }
 
 export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop'> {
@@ -141,11 +141,11 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     const target = to && (pushFailure(state, to.name, to.end) ?? queueFor(scope, to.name, to.end))
     if (target !== undefined && 'failure' in target) return target
     endSharedName(state, name)
-    const runs = popFrom(state, queue, max, isFromBack)
-    if (target === undefined) countAcknowledged(state, runs)
-    else moveTo(scope, queue, target, to!.end, runs)
+    const ranges = popFrom(state, queue, max, isFromBack)
+    if (target === undefined) countAcknowledged(state, ranges)
+    else moveTo(scope, queue, target, to!.end, ranges)
     afterPop(scope, queue)
-    return { name, places: runs.map(({ index, position, count }) => ({ index, position, count })) }
+    return { name, places: ranges.map(({ index, position, count }) => ({ index, position, count })) }
   }
   for (const name of subscribedNames(state, operation)) {
     if (!state.queues.has(name)) queueFor(scope, name, opposite(end))
@@ -160,47 +160,47 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
   return { name: undefined, places: [] }
 }
 
-function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
+function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRange[] {
   const { backlog } = queue
-  const popped: MessageRun[] = []
+  const popped: MessageRange[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
     const last = isFromBack && backlog.isPlainList ? backlog.takeLast() : undefined
-    const run = last ?? (backlog.suspects > 0 ? backlog.takeSuspect() : backlog.take(most, state.timeMs))
-    backlog.release(run.metadata, run.count)
-    countDelivered(state, queue, run.count)
-    left -= run.count
-    queue.delivered += run.count
-    queue.settled += run.count
-    popped.push(run)
+    const range = last ?? (backlog.possiblePoison > 0 ? backlog.takePossiblePoison() : backlog.take(most, state.timeMs))
+    backlog.release(range.metadata, range.count)
+    countDelivered(state, queue, range.count)
+    left -= range.count
+    queue.delivered += range.count
+    queue.settled += range.count
+    popped.push(range)
   }
   return popped
 }
 
-function countAcknowledged({ totals }: State, runs: readonly MessageRun[]): void {
-  for (const { count } of runs) {
+function countAcknowledged({ totals }: State, ranges: readonly MessageRange[]): void {
+  for (const { count } of ranges) {
     totals.delivered += count
     totals.acked += count
   }
 }
 
-function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, runs: readonly MessageRun[]): void {
+function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, ranges: readonly MessageRange[]): void {
   const { state, context } = scope
   const [source, expiresMs] = [{ queue, isMove: true, at: '' }, keyExpiresMs(queue)]
-  for (const run of runs) {
-    if (end === target.pushedAt) transfer(context, source, target, run)
+  for (const range of ranges) {
+    if (end === target.pushedAt) transfer(context, source, target, range)
     else
-      for (let i = 0; i < run.count; i++)
-        transfer(context, source, target, partOf(run, i, 1), nextFrontKey(scope, target))
-    recountAsPopped(state, 'moved', run.count)
-    recountAsRouted(state, run.count)
+      for (let i = 0; i < range.count; i++)
+        transfer(context, source, target, partOf(range, i, 1), nextFrontKey(scope, target))
+    recountAsPopped(state, 'moved', range.count)
+    recountAsRouted(state, range.count)
   }
   // Rotating the only element has emptied the list for a moment and cleared its TTL, so restore the TTL.
   if (target === queue && Number.isFinite(expiresMs)) state.timers.set(queue.asKey!.expiry, expiresMs)
 }
 
 function afterPop({ state }: WriteScope, queue: Queue): void {
-  if (queue.backlog.suspects === 0) endReservation(state, queue)
+  if (queue.backlog.possiblePoison === 0) endReservation(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
   watchRemoval(state, queue)
   countUse(state, queue)
@@ -238,17 +238,17 @@ export function lrange({ state }: ReadScope, operation: Operation<'peek'>): Resu
   }
   const messages: MessageHandle[] = []
   let number = 0
-  for (const run of end === 0 ? [] : oldestRuns(queue, end)) {
-    const last = Math.min(run.count, end - number)
-    for (let i = Math.max(0, first - number); i < last; i++) messages.push(handleOf(partOf(run, i, 1)))
-    number += run.count
+  for (const range of end === 0 ? [] : oldestRanges(queue, end)) {
+    const last = Math.min(range.count, end - number)
+    for (let i = Math.max(0, first - number); i < last; i++) messages.push(handleOf(partOf(range, i, 1)))
+    number += range.count
   }
   return { messages: isReversed ? messages.reverse() : messages }
 }
 
 export function isReady(queue: Queue | undefined, handle: MessageHandle): boolean {
   const is = queue && locate(queue, handle)?.is
-  return is === 'ready' || is === 'suspect'
+  return is === 'ready' || is === 'possiblePoison'
 }
 
 /**
@@ -257,9 +257,9 @@ export function isReady(queue: Queue | undefined, handle: MessageHandle): boolea
  */
 function handlesOfPushed({ context, pushed }: WriteScope, message: number): MessageHandle[] {
   const position = messagePosition(context.frame, message)
-  const run = pushed[partitionPoint(pushed.length, (each) => pushed[each]!.position <= position) - 1]
-  if (run === undefined || position >= run.position + run.count) return []
-  return [handleOf(partOf(run, position - run.position, 1))]
+  const range = pushed[partitionPoint(pushed.length, (each) => pushed[each]!.position <= position) - 1]
+  if (range === undefined || position >= range.position + range.count) return []
+  return [handleOf(partOf(range, position - range.position, 1))]
 }
 
 export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
@@ -272,7 +272,7 @@ export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<
   let count = 0
   for (const handle of [...messages, ...pushed]) {
     const found = locate(queue, handle)
-    if (found?.is !== 'ready' && found?.is !== 'suspect') continue
+    if (found?.is !== 'ready' && found?.is !== 'possiblePoison') continue
     removeWaiting(state, queue, found)
     count++
   }

@@ -8,7 +8,7 @@ import { liftDefaultRetention } from '../../commands/defaults.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
-import { appendRun, applyRetention, partitionFor, runsOf } from '../../delivery/streams.ts'
+import { appendRange, applyRetention, partitionFor, rangesOf } from '../../delivery/streams.ts'
 import { deleteQueue } from '../../lifecycle/queues.ts'
 import { route } from '../../routing/route.ts'
 import type { Route, State, Stream } from '../../state/state.ts'
@@ -59,11 +59,11 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
   const { queues, streams = [] } = othersOf(state, name)
   const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))
   let done = 0
-  for (const run of runsOf(context, frame, message, count, isOneByOne)) {
-    appendRun(context, stream, 0, run, { id: first + BigInt(done) })
-    for (const other of streams) appendRun(context, other, partitionFor(other, frame, message + done), run)
-    for (const queue of queues) enqueueLogged(context, queue, run)
-    done += run.count
+  for (const range of rangesOf(context, frame, message, count, isOneByOne)) {
+    appendRange(context, stream, 0, range, { id: first + BigInt(done) })
+    for (const other of streams) appendRange(context, other, partitionFor(other, frame, message + done), range)
+    for (const queue of queues) enqueueLogged(context, queue, range)
+    done += range.count
   }
   state.totals.published += count
   recountAsRouted(state, count * queues.length)
@@ -166,10 +166,10 @@ export function xrange({ state, sealed }: ReadScope, operation: Operation<'range
   const { partition } = entries
   const first = Math.max(partition.first, rest?.[1] ?? entries.offsetOf(readId(from)))
   const end = Math.min(partition.stable, rest?.[2] ?? entries.offsetOf(readId(to) + 1n))
-  const { runs, next } = entries.walk(first, end, max, { isReversed })
+  const { ranges, next } = entries.walk(first, end, max, { isReversed })
   const left = isReversed ? ([stream.id, first, next] as const) : ([stream.id, next, end] as const)
   return {
-    runs,
+    ranges,
     rest: left[1] < left[2] ? left : undefined,
     lastId: partition.highestId,
     ...(partition.stable < partition.next && state.rules.countsConfirmedMessages && { hasOpenTransaction: true }),

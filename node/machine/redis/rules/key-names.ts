@@ -19,7 +19,7 @@ export function storeOf({ streams }: State): Stream | undefined {
  * many values expire together.
  */
 export function valueAt(state: State, name: string): CompactedRow | undefined {
-  const row = storeOf(state)?.latest?.get(name)
+  const row = storeOf(state)?.compacted?.get(name)
   return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
 }
 

@@ -100,7 +100,7 @@ const FOLLOWING = 2
 const NAME_END = 3
 const CHARACTERS = 4
 
-class Page {
+class IdPage {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
@@ -158,13 +158,13 @@ class Page {
 export class DedupIds {
   #buckets = new Int32Array(BUCKET_NUMBERS * BUCKETS_MIN)
   /** Undefined for unused page numbers, and at 0, since row 0 stands for none. */
-  #pages: (Page | undefined)[] = [undefined]
+  #pages: (IdPage | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
    * The pages that get new rows, indexed by the logarithm of the deduplication window. So the ids of a page expire at
    * about the same time, and a few long-lived ids do not pin many pages.
    */
-  readonly #open: Page[] = []
+  readonly #open: IdPage[] = []
   /** Rows by their names, for ids whose bucket was full. */
   readonly #overflow = new Map<string, number>()
   readonly #groups = new Map<number, ExpiryGroup>()
@@ -335,11 +335,11 @@ export class DedupIds {
   }
 
   /** Returns a page with a free row for an id with this deduplication window. */
-  #openPage(forMs: number): Page {
+  #openPage(forMs: number): IdPage {
     const kind = Math.clz32(forMs)
     const known = this.#open[kind]
     if (known !== undefined && known.rows < PAGE_ROWS) return known
-    const page = new Page(this.#freePages.pop() ?? this.#pages.length)
+    const page = new IdPage(this.#freePages.pop() ?? this.#pages.length)
     this.#pages[page.number] = page
     this.#open[kind] = page
     return page
@@ -373,7 +373,7 @@ export class DedupIds {
     return (this.#buckets[bucket + FILTER]! & filterBitOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
   }
 
-  #link(row: number, page: Page, { hash, bytes, length }: RowName): void {
+  #link(row: number, page: IdPage, { hash, bytes, length }: RowName): void {
     let rows = 0
     for (let next = this.#rowsToSearch(hash); next !== 0 && rows < BUCKET_ROWS_MAX; next = this.#nextOf(next)) rows++
     if (rows === BUCKET_ROWS_MAX) this.#addOverflow(nameText(bytes, length), row)
@@ -402,7 +402,7 @@ export class DedupIds {
   }
 
   /** Removes the row from its bucket, or from `#overflow`. */
-  #unlink(row: number, page: Page): void {
+  #unlink(row: number, page: IdPage): void {
     const at = row & AT_MASK
     const bucket = bucketOf(this.#buckets, page.links[ROW_LINKS * at]!)
     let before = 0
@@ -458,7 +458,7 @@ export class DedupIds {
 
 /** A snapshot of the ids. It can be read once. */
 export class CapturedIds {
-  readonly #pages: readonly (Page | undefined)[]
+  readonly #pages: readonly (IdPage | undefined)[]
   readonly #groups: readonly ExpiryGroup[]
   /** The serial number of the last release before the capture. Later releases must not show in it. */
   readonly #releases: number
@@ -466,7 +466,7 @@ export class CapturedIds {
   /** Number of ids that are left to be read. */
   left: number
 
-  constructor(pages: readonly (Page | undefined)[], groups: readonly ExpiryGroup[], size: number, releases: number) {
+  constructor(pages: readonly (IdPage | undefined)[], groups: readonly ExpiryGroup[], size: number, releases: number) {
     this.#releases = releases
     this.#pages = pages
     this.#groups = groups
@@ -504,7 +504,7 @@ function filterBitOf(hash: number): number {
 }
 
 /** Makes the row the first one of its bucket. */
-function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
+function putFirst(buckets: Int32Array, row: number, { links }: IdPage): void {
   const at = ROW_LINKS * (row & AT_MASK)
   const bucket = bucketOf(buckets, links[at]!)
   links[at + NEXT] = buckets[bucket]!
@@ -513,15 +513,15 @@ function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
 }
 
 /** Returns the machine time at which the row's id expires, or 0 if the id is released. */
-function validUntilMs({ numbers, accounts }: Page, at: number): number {
+function validUntilMs({ numbers, accounts }: IdPage, at: number): number {
   const account = accounts[at]
   return account !== undefined && isReleased(account) ? 0 : numbers[ROW_NUMBERS * at + UNTIL_MS]!
 }
 
-function isValid(page: Page, at: number, nowMs: number): boolean {
+function isValid(page: IdPage, at: number, nowMs: number): boolean {
   return validUntilMs(page, at) > nowMs
 }
 
-function firstMessage({ numbers }: Page, at: number): FirstMessage {
+function firstMessage({ numbers }: IdPage, at: number): FirstMessage {
   return { session: numbers[ROW_NUMBERS * at]!, sequence: numbers[ROW_NUMBERS * at + SEQUENCE]! }
 }

@@ -10,7 +10,7 @@ import { BOOT, opening } from './client.ts'
 export const PRODUCER_SECTIONS = [
   ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
   ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
-  ...[Section.transactionOffsets, Section.transactionRuns, Section.endpoints],
+  ...[Section.transactionOffsets, Section.transactionRanges, Section.endpoints],
 ]
 
 /** The checkpoint must be of version 5 or later. */

@@ -43,13 +43,13 @@ describe('a batch', () => {
     expect([send(2), send(2), send(1), ready('q')]).toEqual([0, 'QueueFull', 2, [3]])
   })
 
-  it('with more messages than a frame is stored in runs that fit into feeds', () => {
+  it('with more messages than a frame is stored in ranges that fit into feeds', () => {
     const { world, send } = producerScene({}, new World())
     send(limits.frameMessagesMax + 5)
-    const { runs } = world.machine.streams
+    const { ranges } = world.machine.streams
       .partition('s', 0)!
       .plan(0, limits.frameMessagesMax + 5, Infinity, Infinity, false)
-    expect(runs.map(({ count }) => count)).toEqual([limits.frameMessagesMax, 5])
+    expect(ranges.map(({ count }) => count)).toEqual([limits.frameMessagesMax, 5])
   })
 
   it('with more messages than a frame keeps only the needed ones, however often it is compacted', () => {

@@ -6,7 +6,7 @@ import { REPLACED_KEPT_MS } from '../../../../node/machine/base/constants.ts'
 import { compactEntry } from '../../../../node/machine/entry/compact-entry.ts'
 import { positionFrame, positionMessage } from '../../../../node/machine/entry/entry.ts'
 import { StoredFrame } from '../../../../node/machine/entry/entry-reader.ts'
-import { type Effect, isInSpans, isMarker, type StreamRun } from '../../../../node/machine/index.ts'
+import { type Effect, isInSpans, isMarker, type StreamRange } from '../../../../node/machine/index.ts'
 import { viewOf } from '../../../../wire/frame.ts'
 import { type SettleItem, SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -33,7 +33,7 @@ export class ProducersBesideModel {
   readonly #client: ProducerClient
   readonly #log = new Map<number, Uint8Array>()
   /** The runs in segments, by partition and offset. */
-  readonly #sealed = new Map<string, StreamRun>()
+  readonly #sealed = new Map<string, StreamRange>()
   /** For each message of a feed, its place in its batch. */
   readonly #fed = new Map<string, string>()
   readonly #queues = new Map<number, string>()
@@ -107,9 +107,9 @@ export class ProducersBesideModel {
     const { world } = this.#scene
     for (const queue of world.machine.streamGroups.ids()) {
       for (
-        let plan = world.machine.streamGroups.planFeed(queue);
+        let plan = world.machine.streamGroups.planBackfill(queue);
         plan !== undefined;
-        plan = world.machine.streamGroups.planFeed(queue)
+        plan = world.machine.streamGroups.planBackfill(queue)
       ) {
         const { revision, partition, from, offset, skipped } = plan
         const run = this.#sealed.get(`${partition} ${offset}`)!
@@ -135,7 +135,7 @@ export class ProducersBesideModel {
     this.#log.set(entries.length, entries.at(-1)!)
     for (const effect of effects) {
       if (effect.type === 'seal') {
-        for (let row = 0; row < effect.runs.runs; row++) this.#seal(effect.segment.name, effect.runs.run(row))
+        for (let row = 0; row < effect.ranges.ranges; row++) this.#seal(effect.segment.name, effect.ranges.range(row))
       }
       if (effect.type !== 'deliver') continue
       const { consumer, firstDelivery, indexes, positions } = effect
@@ -155,7 +155,7 @@ export class ProducersBesideModel {
     this.#compare()
   }
 
-  #seal(segment: string, run: StreamRun): void {
+  #seal(segment: string, run: StreamRange): void {
     for (let i = 0; i < run.count; i++) {
       this.#sealed.set(`${segment.split('-')[1]} ${run.offset + i}`, run)
       if (!isMarker(run)) this.#expectInLog({ index: run.index, position: run.position + i })

@@ -50,7 +50,7 @@ it('Removed markers and aborted messages are not missed by a group or a reader',
   const { identity } = world.machine.streams.info('s')!
   const planFrom = (offset: number) =>
     world.machine.streams.planRead('s', { identity, offsets: [offset], waitMs: 0 }, 9, 9)!
-  expect([planFrom(0).gap, planFrom(1).runs]).toMatchObject([[0, 0, 4], [{ offset: 4 }]])
+  expect([planFrom(0).gap, planFrom(1).ranges]).toMatchObject([[0, 0, 4], [{ offset: 4 }]])
 })
 
 it.each([

@@ -1,8 +1,8 @@
-/** Settles runs of deliveries, for settle frames, transactions and detached deliveries. */
+/** Settles ranges of deliveries, for settle frames, transactions and detached deliveries. */
 import { type ReadSettleItem, SettleOutcome, staysOpen } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { ErrorLocation } from '../backlog/message-metadata.ts'
-import { holdsRun } from '../base/ranges.ts'
+import { holdsRange } from '../base/ranges.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend } from '../delivery/suspension.ts'
@@ -17,14 +17,14 @@ export type StaleRange = readonly [consumer: number, first: number, count: numbe
 export function isHeld({ open, held }: Consumer, delivery: number): boolean {
   const row = open.lowerBound(delivery)
   if (row >= open.endRow || open.deliveryAt(row) !== delivery || !open.isOpen(row)) return false
-  return held === undefined || holdsRun(held, delivery)
+  return held === undefined || holdsRange(held, delivery)
 }
 
 /**
- * Settles the unacked deliveries of one run, and lists the other deliveries of the run in `stale`. Returns the work
+ * Settles the unacked deliveries of one range, and lists the other deliveries of the range in `stale`. Returns the work
  * done, in rows. The scan stops after the last open row. How the work is counted is part of the machine version.
  */
-export function settleRun(
+export function settleRange(
   context: ApplyContext,
   consumer: Consumer,
   item: ReadSettleItem,
@@ -42,7 +42,7 @@ export function settleRun(
   for (; row < endRow && openLeft > 0; row++) {
     const delivery = open.deliveryAt(row)
     if (delivery >= end) break
-    if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) {
+    if (!open.isOpen(row) || (held !== undefined && !holdsRange(held, delivery))) {
       if (row > first) settleRows(context, consumer, first, row, item)
       first = row + 1
       continue

@@ -1,7 +1,7 @@
 /**
- * The terms of a log, stored as runs: a log of millions of entries has only as many runs as it had leaders.
+ * The terms of a log, stored as ranges: a log of millions of entries has only as many ranges as it had leaders.
  *
- * Invariant: both indexes and terms increase from run to run, because a log's terms never decrease (paper §5.3).
+ * Invariant: both indexes and terms increase from range to range, because a log's terms never decrease (paper §5.3).
  */
 import type { LogIndex, Term } from '../../../raft/index.ts'
 
@@ -11,7 +11,7 @@ export interface TermRange {
 }
 
 export class TermRanges {
-  #runs: TermRange[] = []
+  #ranges: TermRange[] = []
   #baseTerm: Term
 
   /** `baseTerm`: term of the entry before the log's first one; 0 when there is none. */
@@ -19,8 +19,8 @@ export class TermRanges {
     this.#baseTerm = baseTerm
   }
 
-  get runs(): readonly TermRange[] {
-    return this.#runs
+  get ranges(): readonly TermRange[] {
+    return this.#ranges
   }
 
   get baseTerm(): Term {
@@ -29,28 +29,28 @@ export class TermRanges {
 
   /** Term of the last entry, or of the one before the log when it is empty. */
   get lastTerm(): Term {
-    return this.#runs.at(-1)?.term ?? this.#baseTerm
+    return this.#ranges.at(-1)?.term ?? this.#baseTerm
   }
 
   /** Term of an entry of the log, or of the entry before the log. */
   termAt(index: LogIndex): Term {
     let low = 0
-    let high = this.#runs.length
+    let high = this.#ranges.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#runs[middle]!.firstIndex <= index) low = middle + 1
+      if (this.#ranges[middle]!.firstIndex <= index) low = middle + 1
       else high = middle
     }
-    return this.#runs[low - 1]?.term ?? this.#baseTerm
+    return this.#ranges[low - 1]?.term ?? this.#baseTerm
   }
 
   push(index: LogIndex, term: Term): void {
-    if (this.#runs.length === 0 || term !== this.lastTerm) this.#runs.push({ firstIndex: index, term })
+    if (this.#ranges.length === 0 || term !== this.lastTerm) this.#ranges.push({ firstIndex: index, term })
   }
 
   /** Forgets the entries from `index` on. */
   truncate(index: LogIndex): void {
-    while (this.#runs.length > 0 && this.#runs.at(-1)!.firstIndex >= index) this.#runs.pop()
+    while (this.#ranges.length > 0 && this.#ranges.at(-1)!.firstIndex >= index) this.#ranges.pop()
   }
 
   /**
@@ -61,18 +61,18 @@ export class TermRanges {
       this.restart(this.lastTerm)
       return
     }
-    const first = this.#runs[0]
+    const first = this.#ranges[0]
     if (first === undefined || first.firstIndex >= index) return
     this.#baseTerm = this.termAt(index - 1)
-    const later = this.#runs.findIndex((run) => run.firstIndex >= index)
-    const rest = later === -1 ? [] : this.#runs.slice(later)
-    const before = this.#runs[(later === -1 ? this.#runs.length : later) - 1]!
-    // The run that reaches beyond `index` stays, unless another one begins right there.
-    this.#runs = rest[0]?.firstIndex === index ? rest : [{ firstIndex: index, term: before.term }, ...rest]
+    const later = this.#ranges.findIndex((range) => range.firstIndex >= index)
+    const rest = later === -1 ? [] : this.#ranges.slice(later)
+    const before = this.#ranges[(later === -1 ? this.#ranges.length : later) - 1]!
+    // The range that reaches beyond `index` stays, unless another one begins right there.
+    this.#ranges = rest[0]?.firstIndex === index ? rest : [{ firstIndex: index, term: before.term }, ...rest]
   }
 
   restart(baseTerm: Term): void {
-    this.#runs = []
+    this.#ranges = []
     this.#baseTerm = baseTerm
   }
 }

@@ -1,12 +1,12 @@
 /**
- * How a checkpoint stores the runs of streams and of Kafka transactions. A run is a range of adjacent messages in one log
- * entry. There may be millions of runs, so they are not declared as tables.
+ * How a checkpoint stores the ranges of streams and of Kafka transactions. A range is a range of adjacent messages in
+ * one log entry. There may be millions of ranges, so they are not declared as tables.
  *
  *     log index, signed, as the difference to the previous row | envelope | position | count | bytes | further numbers
  */
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { type Envelope, isSameEnvelope } from '../../stream/envelope.ts'
-import { isMarker, type LoggedRun, type StreamRun, type TimeField } from '../../stream/tail.ts'
+import { isMarker, type LoggedRange, type StreamRange, type TimeField } from '../../stream/tail.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
@@ -19,7 +19,7 @@ const HAS_PRIORITY = 8
 const HAS_ID = 16
 
 /** Most timestamps equal the wall time. Such a timestamp is stored as infinity, which takes one byte. */
-export function storedTimestamp({ timestampMs, wallMs }: Pick<StreamRun, TimeField>): number {
+export function storedTimestamp({ timestampMs, wallMs }: Pick<StreamRange, TimeField>): number {
   return timestampMs === wallMs ? Number.POSITIVE_INFINITY : timestampMs
 }
 
@@ -28,36 +28,40 @@ export function timestampOf(stored: number, wallMs: number): number {
 }
 
 /** `moreOf` returns the further numbers of a row, which depend on the section. */
-export function runRows<Run extends LoggedRun>(
+export function rangeRows<Range extends LoggedRange>(
   head: readonly number[],
   length: number,
-  runAt: (row: number) => Run,
-  moreOf: (run: Run) => readonly number[],
+  rangeAt: (row: number) => Range,
+  moreOf: (range: Range) => readonly number[],
   references: LiveMessages,
 ): Rows {
-  return new ListRows(head, length, runAt, (out, run, previous) => {
-    out.signed(run.index - (previous?.index ?? 0))
-    writeEnvelope(out, run.envelope, previous?.envelope)
-    for (const value of [run.position, run.count, run.bytes, ...moreOf(run)]) out.number(value)
+  return new ListRows(head, length, rangeAt, (out, range, previous) => {
+    out.signed(range.index - (previous?.index ?? 0))
+    writeEnvelope(out, range.envelope, previous?.envelope)
+    for (const value of [range.position, range.count, range.bytes, ...moreOf(range)]) out.number(value)
     out.count(TABLE_WORK)
-    if (isMarker(run)) return
-    references.add(run.index, run.position, run.count)
-    references.ofStreams.add(run.index)
+    if (isMarker(range)) return
+    references.add(range.index, range.position, range.count)
+    references.ofStreams.add(range.index)
   })
 }
 
-/** Reads the rows that `runRows` has written. The caller reads the further numbers after each run. */
-export function* readRuns(from: ChunkReader, rows: number, { state, references }: Restoration): Iterable<LoggedRun> {
+/** Reads the rows that `runRows` has written. The caller reads the further numbers after each range. */
+export function* readRanges(
+  from: ChunkReader,
+  rows: number,
+  { state, references }: Restoration,
+): Iterable<LoggedRange> {
   let envelope: Envelope | undefined
   for (let row = 0, index = 0; row < rows; row++) {
     index += from.signed()
     envelope = readEnvelope(from, envelope)
-    const run = { index, position: from.integer(), count: from.integer(), bytes: from.integer(), envelope }
-    if (index < 0 || index > state.appliedIndex || run.count === 0 || (isMarker(run) && run.bytes > 0)) {
-      throw new CheckpointFormatError('a run of a stream is not in the log')
+    const range = { index, position: from.integer(), count: from.integer(), bytes: from.integer(), envelope }
+    if (index < 0 || index > state.appliedIndex || range.count === 0 || (isMarker(range) && range.bytes > 0)) {
+      throw new CheckpointFormatError('a range of a stream is not in the log')
     }
-    if (!isMarker(run)) for (const set of [references, references.ofStreams]) set.add(index)
-    yield run
+    if (!isMarker(range)) for (const set of [references, references.ofStreams]) set.add(index)
+    yield range
   }
 }
 
@@ -76,10 +80,10 @@ function writeEnvelope(out: ChunkWriter, envelope: Envelope, before: Envelope | 
 function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope {
   const bits = from.integer()
   if (bits === 0 && before !== undefined) return before
-  if ((bits & HAS_TOPIC) === 0) throw new CheckpointFormatError('a run of a stream has no topic')
+  if ((bits & HAS_TOPIC) === 0) throw new CheckpointFormatError('a range of a stream has no topic')
   const topic = from.text()
   return {
-    // Runs that differ in their keys mostly have the same topic, and share its string.
+    // Ranges that differ in their keys mostly have the same topic, and share its string.
     topic: topic === before?.topic ? before.topic : topic,
     exchange: bits & HAS_EXCHANGE ? from.text() : undefined,
     key: bits & HAS_KEY ? from.text() : undefined,
@@ -89,6 +93,6 @@ function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope
 }
 
 function readIdBase(text: string): bigint {
-  if (!/^-?\d{1,39}$/.test(text)) throw new CheckpointFormatError('a run of a stream has an invalid id')
+  if (!/^-?\d{1,39}$/.test(text)) throw new CheckpointFormatError('a range of a stream has an invalid id')
   return BigInt(text)
 }

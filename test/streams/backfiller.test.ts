@@ -2,15 +2,15 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../client/base/clock.ts'
-import { Feeder, type FeederOptions } from '../../node/streams/feeder.ts'
-import type { StoredRun } from '../../node/streams/record.ts'
+import { Backfiller, type BackfillerOptions } from '../../node/streams/backfiller.ts'
+import type { StoredRange } from '../../node/streams/record.ts'
 import { streamScene } from '../machine/support/stream-scene.ts'
 import { World } from '../machine/support/world.ts'
 
 const MIB = 1024 * 1024
 
 /** Starts a feeder for a group that waits for one sealed message, which is read with this size. */
-function startFeeder(bytes: number, space: FeederOptions['space']): Uint8Array[] {
+function startFeeder(bytes: number, space: BackfillerOptions['space']): Uint8Array[] {
   const { world, client, publish } = streamScene(new World())
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['t'], segmentBytes: 16_384 })
   publish([5_000])
@@ -19,12 +19,12 @@ function startFeeder(bytes: number, space: FeederOptions['space']): Uint8Array[]
   const sender = { session: 1, sequence: 1, publishedMs: 1 }
   const run = { offset: 0, count: 1, ...sender, envelope: { topic: 't' }, messages: [new Uint8Array(bytes)] }
   const proposed: Uint8Array[] = []
-  const feeder = new Feeder({
+  const feeder = new Backfiller({
     clock: systemClock,
     group: 0,
     machine: world.machine,
     copies: { framesOf: () => expect.unreachable() },
-    reader: { read: async () => ({ runs: [run as unknown as StoredRun] }) },
+    reader: { read: async () => ({ ranges: [run as unknown as StoredRange] }) },
     space,
     propose: (frame) => void proposed.push(frame),
     onFatal: (error) => expect.unreachable(String(error)),
@@ -48,11 +48,11 @@ it('A feed is proposed only if the disks have room for it after its read', async
 it('Many groups are checked over several event-loop turns', async () => {
   const ids = Array.from({ length: 1_000 }, (_, id) => id)
   const checked: number[] = []
-  const feeder = new Feeder({
+  const feeder = new Backfiller({
     clock: systemClock,
     group: 0,
     machine: {
-      streamGroups: { ids: () => ids.values(), planFeed: (id) => void checked.push(id), cursorOf: () => undefined },
+      streamGroups: { ids: () => ids.values(), planBackfill: (id) => void checked.push(id), cursorOf: () => undefined },
       streams: { planCopies: () => undefined, deadLetters: { count: 0, streamIds: [], of: () => undefined } },
     },
     copies: { framesOf: () => expect.unreachable() },

@@ -1,11 +1,11 @@
-/** A run of delayed messages. The messages get their offsets in the stream only when they are due. */
+/** A range of delayed messages. The messages get their offsets in the stream only when they are due. */
 import { Heap } from '../base/heap.ts'
-import type { LoggedRun } from './tail.ts'
+import type { LoggedRange } from './tail.ts'
 
-export interface DelayedRun extends LoggedRun {
+export interface DelayedRange extends LoggedRange {
   readonly dueMs: number
   readonly partition: number
-  /** The run's position in the heap. All other fields are immutable, so a checkpoint need not copy the run. */
+  /** The range's position in the heap. All other fields are immutable, so a checkpoint need not copy the range. */
   slot: number
 }
 
@@ -16,20 +16,20 @@ export class DelayedSum {
   characters = 0
   bytes = 0
 
-  add({ count, bytes, envelope: { key, topic } }: LoggedRun, sign: 1 | -1): void {
+  add({ count, bytes, envelope: { key, topic } }: LoggedRange, sign: 1 | -1): void {
     this.count += sign * count
     this.characters += sign * count * (key ?? topic).length
     this.bytes += sign * bytes
   }
 }
 
-/** Returns a heap ordered by due time. Runs that are due at the same time keep their order in the log. */
-export function delayedRuns(): Heap<DelayedRun> {
-  return new Heap<DelayedRun>(
+/** Returns a heap ordered by due time. Ranges that are due at the same time keep their order in the log. */
+export function delayedRanges(): Heap<DelayedRange> {
+  return new Heap<DelayedRange>(
     {
       of: ({ slot }) => slot,
-      set(run, slot) {
-        run.slot = slot
+      set(range, slot) {
+        range.slot = slot
       },
     },
     (a, b) => (a.dueMs - b.dueMs || a.index - b.index || a.position - b.position) < 0,

@@ -1,8 +1,8 @@
 /**
  * Backfills the stream groups whose cursors point into segment files. Only the leader does this: it reads a group's
- * next messages from disk, and proposes them as feed frames (node/machine/apply/feed.ts). What to propose follows from
- * the replicated state alone, so a new leader continues where the old leader stopped. Dead letters that wait to be
- * appended to a stream are copied in the same way.
+ * next messages from disk, and proposes them as backfill frames (node/machine/apply/backfill.ts). What to propose
+ * follows from the replicated state alone, so a new leader continues where the old leader stopped. Dead letters that
+ * wait to be appended to a stream are copied in the same way.
  *
  * One backfill is in flight at a time, and the groups take turns. So backfills leave most of the log's throughput to
  * the clients.
@@ -10,35 +10,35 @@
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import {
+  type BackfillPlan,
   byOrder,
   type CopyPlan,
-  encodeFeedFrame,
+  encodeBackfillFrame,
   envelopeDestination,
-  type FeedPlan,
   isInSpans,
   matchesAny,
   type StreamGroupsView,
   type StreamsView,
   spanAround,
 } from '../machine/index.ts'
-import type { GroupFeeder } from '../replica/ports.ts'
+import type { GroupBackfiller } from '../replica/ports.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
 /** The limits of one backfill. A larger message gets a backfill of its own. */
-const FEED_BYTES_MAX = 512 * 1024
-const FEED_MESSAGES_MAX = 4_096
+const BACKFILL_BYTES_MAX = 512 * 1024
+const BACKFILL_MESSAGES_MAX = 4_096
 /** The most dead letters that are copied at once. Each needs a frame of its own. */
-const FEED_DEAD_LETTERS_MAX = 512
+const BACKFILL_DEAD_LETTERS_MAX = 512
 /** A backfill that has not taken effect after this many milliseconds is proposed again. */
 const RETRY_MS = 1_000
 /** How many groups are checked in one event-loop turn. Each check may scan all partitions of a stream. */
 const GROUPS_PER_TURN = 64
 
-export interface FeederOptions {
+export interface BackfillerOptions {
   readonly clock: Clock
   readonly group: number
   readonly machine: {
-    readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planFeed' | 'cursorOf'>
+    readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planBackfill' | 'cursorOf'>
     readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
   }
   /** Builds one frame for each dead letter of the plan, in order, until the frames reach `bytesMax`. */
@@ -49,8 +49,8 @@ export interface FeederOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-export class Feeder implements GroupFeeder {
-  readonly #options: FeederOptions
+export class Backfiller implements GroupBackfiller {
+  readonly #options: BackfillerOptions
   /**
    * The ids of the stream groups that may need a backfill and of the streams with waiting dead letters, in FIFO order.
    */
@@ -59,9 +59,9 @@ export class Feeder implements GroupFeeder {
   #isRunning = false
   #checked = 0
   /** Ends the wait for the backfill in flight if that backfill has taken effect or has become obsolete. */
-  #checkFeed: (() => void) | undefined
+  #checkBackfill: (() => void) | undefined
 
-  constructor(options: FeederOptions) {
+  constructor(options: BackfillerOptions) {
     this.#options = options
   }
 
@@ -73,7 +73,7 @@ export class Feeder implements GroupFeeder {
   stop(): void {
     this.#isLeading = false
     this.#due.clear()
-    this.#checkFeed?.()
+    this.#checkBackfill?.()
   }
 
   check(): void {
@@ -85,7 +85,7 @@ export class Feeder implements GroupFeeder {
   wake(id: number): void {
     if (!this.#isLeading) return
     this.#due.add(id)
-    this.#checkFeed?.()
+    this.#checkBackfill?.()
     if (this.#isRunning) return
     this.#isRunning = true
     this.#run().catch((error: unknown) => this.#isLeading && this.#options.onFatal(error))
@@ -96,8 +96,8 @@ export class Feeder implements GroupFeeder {
       // A Set is iterated in the order of insertion, including what is added meanwhile.
       for (const id of this.#due) {
         this.#due.delete(id)
-        const plan = this.#options.machine.streamGroups.planFeed(id)
-        if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+        const plan = this.#options.machine.streamGroups.planBackfill(id)
+        if (plan !== undefined && !this.#options.space.isShortFor(BACKFILL_BYTES_MAX)) await this.#backfill(plan)
         if (this.#options.machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
         if (++this.#checked % GROUPS_PER_TURN === 0)
           await new Promise<void>((resolve) => this.#options.clock.defer(resolve))
@@ -107,12 +107,14 @@ export class Feeder implements GroupFeeder {
     }
   }
 
-  async #feed(plan: FeedPlan): Promise<void> {
+  async #backfill(plan: BackfillPlan): Promise<void> {
     const { group, machine, reader } = this.#options
-    const read = await reader.read(plan.segment, plan.offset, FEED_BYTES_MAX, FEED_MESSAGES_MAX).catch((error) => {
-      // A page of the segment is missing. The next call of `check` tries again.
-      if (!(error instanceof MeshError)) throw error
-    })
+    const read = await reader
+      .read(plan.segment, plan.offset, BACKFILL_BYTES_MAX, BACKFILL_MESSAGES_MAX)
+      .catch((error) => {
+        // A page of the segment is missing. The next call of `check` tries again.
+        if (!(error instanceof MeshError)) throw error
+      })
     if (read === undefined || !this.#isLeading) return
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {
@@ -123,9 +125,9 @@ export class Feeder implements GroupFeeder {
 
   async #copyDeadLetters(id: number): Promise<void> {
     const { copies, group, machine, space } = this.#options
-    if (space.isShortFor(FEED_BYTES_MAX)) return
-    const plan = machine.streams.planCopies(id, FEED_DEAD_LETTERS_MAX)!
-    const frames = await copies.framesOf(group, plan, FEED_BYTES_MAX)
+    if (space.isShortFor(BACKFILL_BYTES_MAX)) return
+    const plan = machine.streams.planCopies(id, BACKFILL_DEAD_LETTERS_MAX)!
+    const frames = await copies.framesOf(group, plan, BACKFILL_BYTES_MAX)
     const last = plan.letters[frames.length - 1]
     if (last === undefined || !this.#isLeading) return
     await this.#propose(frames, () => {
@@ -146,11 +148,11 @@ export class Feeder implements GroupFeeder {
     await new Promise<void>((resolve) => {
       const end = () => {
         cancel()
-        this.#checkFeed = undefined
+        this.#checkBackfill = undefined
         resolve()
       }
       const cancel = clock.setTimer(RETRY_MS, end)
-      this.#checkFeed = () => {
+      this.#checkBackfill = () => {
         if (!this.#isLeading || isOver()) end()
       }
     })
@@ -158,24 +160,27 @@ export class Feeder implements GroupFeeder {
 }
 
 /**
- * Returns feed frames for the messages that the stream group receives, and the cursor's offset after the last frame.
+ * Returns backfill frames for the messages that the stream group receives, and the cursor's offset after the last
+ * frame.
  */
-function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
+function framesOf(group: number, plan: BackfillPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
   const { queue, revision, partition, match, end, skipped } = plan
   const frames: Uint8Array[] = []
   let { from, offset: next, room } = plan
-  const add = (fed?: Parameters<typeof encodeFeedFrame>[2]) => {
-    frames.push(encodeFeedFrame(group, { queue, revision, partition, from, next, missed }, fed))
+  const add = (backfilled?: Parameters<typeof encodeBackfillFrame>[2]) => {
+    frames.push(encodeBackfillFrame(group, { queue, revision, partition, from, next, missed }, backfilled))
     ;[from, missed] = [next, 0]
   }
   if ('lostUntil' in read) next = Math.min(end, read.lostUntil)
   let missed = next - from
-  for (const { offset, count, envelope, session, sequence, publishedMs, ...run } of 'runs' in read ? read.runs : []) {
+  for (const { offset, count, envelope, session, sequence, publishedMs, ...range } of 'ranges' in read
+    ? read.ranges
+    : []) {
     while (room > 0 && next < Math.min(end, offset + count)) {
       const before = next - offset
       const alike = Math.min(offset + count, end, spanAround(skipped, next)[1]) - next
-      const isWanted = !run.isMarker && !isInSpans(skipped, next) && matchesAny(match, envelope.topic)
-      const messages = isWanted ? run.messages!.slice(before, before + Math.min(room, alike)) : undefined
+      const isWanted = !range.isMarker && !isInSpans(skipped, next) && matchesAny(match, envelope.topic)
+      const messages = isWanted ? range.messages!.slice(before, before + Math.min(room, alike)) : undefined
       next += messages?.length ?? alike
       if (messages === undefined) continue
       room -= messages.length

@@ -1,14 +1,14 @@
 /**
- * Feed frames (leader-frame.ts): one run that the leader has read from a segment for a group, or no message if only the
- * group's cursor moves.
+ * Backfill frames (leader-frame.ts): one range that the leader has read from a segment for a group, or no message if
+ * only the group's cursor moves.
  *
  *     trailer   f64 partition | f64 from | f64 next | f64 missed | f64 time of the publish
  *
  * In the header, session and sequence are those of the publish, so the messages keep their ids. The epoch is the id of
  * the group's queue, and `seen` the revision of its cursor.
  *
- * Since machine version 6 the epoch may be the id of a stream. The frame then has the copy of one dead letter, and `from`
- * and `next` are its order key (apply/dead-letter-copy.ts).
+ * Since machine version 6 the epoch may be the id of a stream. The frame then has the copy of one dead letter, and
+ * `from` and `next` are its order key (apply/dead-letter-copy.ts).
  */
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'
@@ -20,7 +20,7 @@ import { encodeLeaderFrame, readLeaderFrame } from './leader-frame.ts'
  * Describes how a backfill moves the cursor of a stream group in one partition. The frame takes effect only if the
  * cursor still has this `revision`, and is at the offset `from`.
  */
-export interface Feed {
+export interface Backfill {
   readonly queue: number
   readonly revision: number
   readonly partition: number
@@ -31,7 +31,7 @@ export interface Feed {
   readonly missed: number
 }
 
-export interface FedMessages {
+export interface BackfilledMessages {
   readonly session: number
   readonly sequence: number
   readonly publishedMs: number
@@ -40,20 +40,33 @@ export interface FedMessages {
   readonly messages: readonly Uint8Array[]
 }
 
-export function encodeFeedFrame(group: number, feed: Feed, fed?: FedMessages): Uint8Array {
-  const { queue, revision, partition, from, next, missed } = feed
-  const stamp = { group, session: fed?.session ?? 0, epoch: queue, sequence: fed?.sequence ?? 0, seen: revision }
+export function encodeBackfillFrame(group: number, backfill: Backfill, backfilled?: BackfilledMessages): Uint8Array {
+  const { queue, revision, partition, from, next, missed } = backfill
+  const stamp = {
+    group,
+    session: backfilled?.session ?? 0,
+    epoch: queue,
+    sequence: backfilled?.sequence ?? 0,
+    seen: revision,
+  }
   const builder = new PublishFrameBuilder()
-  for (const message of fed?.messages ?? []) builder.add(fed!.destination, message, fed!.attributes)
-  return encodeLeaderFrame(FrameKind.feed, stamp, builder, [partition, from, next, missed, fed?.publishedMs ?? 0])
+  for (const message of backfilled?.messages ?? [])
+    builder.add(backfilled!.destination, message, backfilled!.attributes)
+  return encodeLeaderFrame(FrameKind.backfill, stamp, builder, [
+    partition,
+    from,
+    next,
+    missed,
+    backfilled?.publishedMs ?? 0,
+  ])
 }
 
 /** Returns undefined if the frame is malformed. Never throws. */
-export function readFeedFrame(
+export function readBackfillFrame(
   bytes: Uint8Array,
   view: DataView,
   at: number,
-): (Feed & { readonly publishedMs: number; readonly published: PublishFrame | undefined }) | undefined {
+): (Backfill & { readonly publishedMs: number; readonly published: PublishFrame | undefined }) | undefined {
   const frame = readLeaderFrame(bytes, view, at, { trailerLength: 5, countMax: limits.frameMessagesMax })
   if (frame === undefined) return undefined
   const [partition = 0, from = 0, next = 0, missed = 0, publishedMs = 0] = frame.trailer

@@ -1,0 +1,46 @@
+/**
+ * Applies backfill frames (entry/backfill-frame.ts), with which the leader backfills a stream group from segment files.
+ * A frame enqueues its messages and moves the cursor in one step, and only if the cursor is still as the leader saw it.
+ * So no message is enqueued twice, however many leaders propose it, and none after a seek. The leader decides whether
+ * the group has room.
+ *
+ * Messages that the retention has removed since the leader read them are left out: they already count as missed.
+ */
+import { logHeader } from '../../../wire/frame.ts'
+import { enqueueInGroup, missedBetween, partsAround } from '../delivery/groups.ts'
+import { forgetFailuresById } from '../delivery/results.ts'
+import { readBackfillFrame } from '../entry/backfill-frame.ts'
+import { messagePosition } from '../entry/entry.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { envelopeOf } from '../stream/envelope.ts'
+import { applyDeadLetterCopy } from './dead-letter-copy.ts'
+
+export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
+  const backfill = readBackfillFrame(bytes, view, at)
+  const group = backfill && context.state.groups.get(backfill.queue)
+  if (backfill === undefined) return
+  if (group === undefined) return applyDeadLetterCopy(context, backfill, backfill.published)
+  const { cursor, stream } = group
+  const { partition, from, next, missed, published } = backfill
+  const count = published?.count ?? 0
+  context.markFeedable(group)
+  if (backfill.revision !== cursor.revision || from !== cursor.offsetOf(partition)) return
+  if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
+  const firstBackfilled = Math.max(next - count, stream.partitions[partition]!.first)
+  const removed = cursor.removed.take(partition, firstBackfilled, next)
+  const kept = Math.max(0, next - stream.partitions[partition]!.first)
+  const gone = Math.max(missed, next - from - kept)
+  cursor.missed += missedBetween(group, partition, from, from + gone)
+  cursor.moveTo(partition, next)
+  cursor.backfilledMs = context.state.timeMs
+  cursor.turn = (partition + 1) % stream.partitions.length
+  context.markDispatched(group)
+  if (published === undefined || kept === 0) return
+  const skipped = Math.max(0, count - kept)
+  const range = { index: context.index, position: messagePosition(context.frame, skipped), count: count - skipped }
+  const firstId = { session: logHeader.session(view, at), sequence: logHeader.sequence(view, at) + skipped }
+  forgetFailuresById(context.state, group.queue, firstId, range.count)
+  cursor.takenMs = backfill.publishedMs
+  const whole = { ...range, bytes: published.size(skipped, range.count), envelope: envelopeOf(published, 0) }
+  for (const part of partsAround(whole, firstBackfilled, removed)) enqueueInGroup(context, group, part)
+}
