@@ -1,6 +1,7 @@
 /** Reads the pages of a stream for one consumer. */
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { CursorPage } from '../../../../wire/frames/partition-page.ts'
+import { allDeaths } from '../../../../wire/message/dead-letter-history.ts'
 import {
   endsOf,
   type OffsetRange,
@@ -123,7 +124,8 @@ export class StreamReader {
     const rows = page.messages.map((row) => {
       bytes.set(row.message, end)
       end += row.message.length
-      return { ...row, message: bytes.subarray(end - row.message.length, end) }
+      const message = bytes.subarray(end - row.message.length, end)
+      return { ...row, message, deaths: allDeaths(message, row.deaths) }
     })
     const offsets = [...page.offsets]
     const messages: StreamMessage[] = []
