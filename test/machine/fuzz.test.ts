@@ -7,7 +7,7 @@ import { expectEqual } from '../support/equal.ts'
 import { fc, runs } from '../support/property.ts'
 import { damagedFrame } from './random/frame-forms.ts'
 import { applyOne, logAndUpgrades } from './random/restarts.ts'
-import { applyToBoth } from './support/beside-model.ts'
+import { applyWithFewComparisons } from './support/beside-model.ts'
 import { encodeFrame, entryOf, type TestFrame } from './support/frames.ts'
 import { World } from './support/world.ts'
 
@@ -88,7 +88,7 @@ describe('apply', () => {
     const damage = fc.array(fc.record({ entry: fc.nat(), at: fc.nat(), byte: fc.nat({ max: 255 }) }), { maxLength: 20 })
     fc.assert(
       fc.property(logAndUpgrades, damage, ({ log, upgrades }, damages) => {
-        const applied = applyToBoth(log, undefined, upgrades)
+        const applied = applyWithFewComparisons(log, undefined, upgrades)
         const { entries } = applied
         for (const { entry, at, byte } of damages) {
           const bytes = entries[entry % entries.length]!

@@ -10,7 +10,7 @@ import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restar
 import { attributeValues } from './random/settings.ts'
 import { REDIS_SECTIONS, withRedis } from './redis/all-sections.ts'
 import { SHARING_SECTIONS, withSharing } from './streams/all-sections.ts'
-import { applyToBoth } from './support/beside-model.ts'
+import { applyToBoth, applyWithFewComparisons } from './support/beside-model.ts'
 import { expectStreamReferences } from './support/streams.ts'
 
 /** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
@@ -30,7 +30,7 @@ describe('random logs of all features together', () => {
     let isSearching = false
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       const missingBefore = coverage.missing.size
-      const applied = applyToBoth(
+      const applied = (isSearching ? applyWithFewComparisons : applyToBoth)(
         log,
         (machine, model, index) => {
           coverage.seeState(model)
@@ -39,8 +39,11 @@ describe('random logs of all features together', () => {
         upgrades,
       )
       coverage.seeLog(applied)
-      // Restarts take most of the time, so the search for the last cases skips them for logs that add nothing.
-      if (isSearching && coverage.missing.size === missingBefore && !coverage.lacksSectionPairs) return
+      // Restarts and comparisons of states take most of the time. So the search for the last cases does all of them only
+      // for logs that add a case.
+      const addsCase = coverage.missing.size < missingBefore
+      if (isSearching && addsCase) applyToBoth(log, undefined, upgrades)
+      if (isSearching && !addsCase && !coverage.lacksSectionPairs) return
       const restarts = applyWithRestarts(applied, randomOf(log))
       for (const each of restarts) coverage.seeCheckpoint(each)
       checkpoints.push(...restarts.filter(({ version }) => version >= 4))

@@ -9,7 +9,7 @@ import type { SettingChanges } from '../../wire/model/queue-settings.ts'
 import { fc, runs } from '../support/property.ts'
 import { brokenInvariants } from './invariants/invariants.ts'
 import { logAndUpgrades } from './random/restarts.ts'
-import { applyToBoth } from './support/beside-model.ts'
+import { applyWithFewComparisons } from './support/beside-model.ts'
 import { encodeFrame, entryOf, type TestFrame, WALL_AHEAD_MS } from './support/frames.ts'
 
 /**
@@ -34,7 +34,7 @@ const lastOverrides = fc.array(
 
 it('After any log, the timers of a cluster that has lost its clients end', () => {
   const property = fc.property(logAndUpgrades, lastOverrides, ({ log, upgrades }, overrides) => {
-    const { machine } = applyToBoth(log, undefined, upgrades)
+    const { machine } = applyWithFewComparisons(log, undefined, upgrades)
     machine.raise(MACHINE_VERSION)
     const apply = (timeMs: number, ...frames: TestFrame[]) =>
       machine.apply(

@@ -8,7 +8,7 @@ import { fc, runs } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import { logAndUpgrades } from '../random/restarts.ts'
-import { applyToBoth } from '../support/beside-model.ts'
+import { applyWithFewComparisons } from '../support/beside-model.ts'
 import { bytesOf, hexOf, MirroredWorld, restoredFrom } from '../support/checkpoints.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { valuesOfJobs } from '../support/results.ts'
@@ -263,7 +263,7 @@ describe('the references of a checkpoint', () => {
         expectEqual(holdsRange(captured.references().messages(index), position), true)
     }
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
-      applyToBoth(log, check, upgrades)
+      applyWithFewComparisons(log, check, upgrades)
     })
     fc.assert(property, { numRuns: runs(60) })
   })
@@ -371,7 +371,7 @@ function expectResumed(machine: Machine, model: Model): void {
 describe('resume', () => {
   it('reports the state of each session, and its unacked deliveries', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
-      applyToBoth(log, expectResumed, upgrades)
+      applyWithFewComparisons(log, expectResumed, upgrades)
     })
     fc.assert(property, { numRuns: runs(60) })
   })

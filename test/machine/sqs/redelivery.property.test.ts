@@ -6,7 +6,7 @@ import { isOpen, type ModelState } from '../model/state.ts'
 import { Chooser } from '../random/draws.ts'
 import type { LogEntry } from '../random/log.ts'
 import { applyWithRestarts } from '../random/restarts.ts'
-import { applyToBoth } from '../support/beside-model.ts'
+import { applyToBoth, applyWithFewComparisons } from '../support/beside-model.ts'
 
 const LOGS_MAX = 200
 
@@ -46,7 +46,15 @@ it('Random logs with many redeliveries to takes do what the model says, through 
       { at: 1, version: 5 },
       { at: random.oneOf(2, 60), version: MACHINE_VERSION },
     ]
-    applyWithRestarts(applyToBoth(logOf(random), observe, upgrades), random)
+    const log = logOf(random)
+    // Restarts and comparisons of states take most of the time. So the search for the last states does all of them only
+    // for logs that add a state.
+    if (seed > runs(50)) {
+      const missingBefore = missing.size
+      applyWithFewComparisons(log, observe, upgrades)
+      if (missing.size === missingBefore) continue
+    }
+    applyWithRestarts(applyToBoth(log, observe, upgrades), random)
   }
   expect([...missing]).toEqual([])
 }, 900_000)

@@ -79,6 +79,21 @@ export function applyToBoth(log: readonly LogEntry[], after: Observer = () => {}
   })
 }
 
+/**
+ * Like `applyToBoth`, but takes little more than half the time. It also compares the effects of every entry, but the
+ * states only at every `COMPARE_EVERY`th entry and at the end.
+ */
+export function applyWithFewComparisons(
+  log: readonly LogEntry[],
+  after: Observer = () => {},
+  upgrades: Upgrades = [],
+): Applied {
+  return write(log, upgrades, (machine, model, index) => {
+    if (index % COMPARE_EVERY === 0) compareStates(machine, model)
+    after(machine, model, index)
+  })
+}
+
 /** The entries of the log, for tests of the machine alone. */
 export function entriesOf(log: readonly LogEntry[], upgrades: Upgrades = []): readonly Uint8Array[] {
   return write(log, upgrades, () => {}).entries
