@@ -72,8 +72,6 @@ const projects = [
     isolate: false,
   },
   { name: 'processes-mocking', include: files('runtimes/hidden-socket'), ...withModuleRunner },
-  // This imports a name from kafkajs that Node does not detect as an export.
-  { name: 'processes-runner', include: files('adapters/shared/protocol-pairs'), ...withModuleRunner, ...withProcesses },
   // These replace clocks or other process-wide state.
   {
     name: 'processes-isolated',
@@ -136,6 +134,15 @@ const longest = files(
   'machine/sqs/redelivery.property',
   'integration/messaging',
   'machine/fuzz',
+  'proof/upgrade',
+  'proof/upgrade-protocols',
+  'system/regressions',
+  'proof/outage',
+  'proof/failover',
+  'proof/bad-input',
+  'integration/disk',
+  'proof/queue-rules',
+  'proof/client-death',
 )
 
 const common = {

@@ -1,7 +1,7 @@
 /** Two protocols use one name: whichever starts first, the settings are the same, and neither locks the other out. */
 import amqplib, { type ConfirmChannel, type ConsumeMessage } from 'amqplib'
 import type { Redis } from 'ioredis'
-import { ConfigResourceTypes } from 'kafkajs'
+import kafkajs from 'kafkajs'
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../client/index.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -254,7 +254,7 @@ describe('defaults', () => {
 })
 
 async function alter(topic: string, name: string, value: string) {
-  const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries: [{ name, value }] }]
+  const resources = [{ type: kafkajs.ConfigResourceTypes.TOPIC, name: topic, configEntries: [{ name, value }] }]
   return (await admin()).alterConfigs({ validateOnly: false, resources })
 }
 
