@@ -131,7 +131,7 @@ const condition = fields({
 const sealedIds = fields({
   streamId: whole,
   offsets: listOf(tuple(id, whole), 2 * ITEMS_MAX),
-  ranges: listOf(
+  runs: listOf(
     tuple(whole, upTo(limits.frameMessagesMax), (value) => value === '' || id(value)),
     ITEMS_MAX,
   ),
