@@ -1,3 +1,4 @@
+/** Logins for tests that need a user, but no password. */
 import type { Client, UserChanges } from '../../client/index.ts'
 
 /**
