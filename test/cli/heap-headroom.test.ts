@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { growthPercent } from '../../node/cli/process/heap-headroom.ts'
+import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/cli/process/heap-headroom.ts', import.meta.url).href
 
@@ -26,6 +27,6 @@ it.each([
     const before = cachedDataVersionTag()
     keepHeapHeadroom()
     console.log(cachedDataVersionTag() !== before)`
-  const args = [...flags, '--import', 'tsx', '--input-type=module', '--eval', program]
+  const args = [...flags, ...typeScriptFlags, '--input-type=module', '--eval', program]
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe(`${isSet}\n`)
 })
