@@ -1,26 +1,39 @@
 /**
- * Runs every file of examples/ as a reader would, against the built package. Each example starts its own nodes, asserts
- * its results and ends by itself.
+ * Runs every file of examples/ against the built package. Each example starts its own nodes, asserts its results and
+ * ends by itself.
+ *
+ * The examples are compiled first, since loading the package through tsx takes longer than an example does.
+ * tutorial.js checks that the package works with tsx.
  */
-import { readdirSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
+import { build } from 'esbuild'
 import { expect, root, run, runChecks } from './run.js'
 
 const SECONDS_MAX = 45
 const examples = readdirSync(path.join(root, 'examples')).filter((file) => file.endsWith('.ts'))
-const tsx = path.join(root, 'node_modules/tsx/dist/cli.mjs')
+mkdirSync(path.join(root, 'data'), { recursive: true })
+/** The folder is inside the package, so that `meshmq` means this package, by its own `exports`. */
+const compiled = mkdtempSync(path.join(root, 'data/examples-'))
 
-await runChecks([
-  ['there are examples', () => expect(examples.length > 0, 'examples/ is empty')],
-  ...examples.map((file) => [`examples/${file}`, () => runExample(file)]),
-])
+try {
+  const entryPoints = examples.map((file) => path.join(root, 'examples', file))
+  await build({ entryPoints, outdir: compiled, format: 'esm', target: 'node20', sourcemap: 'inline' })
+  await runChecks([
+    ['there are examples', () => expect(examples.length > 0, 'examples/ is empty')],
+    ...examples.map((file) => [`examples/${file}`, () => runExample(file)]),
+  ])
+} finally {
+  rmSync(compiled, { recursive: true, force: true })
+}
 
 async function runExample(file) {
   // On Node 20 the AWS SDK warns that its later releases need Node 22.
   const env = { AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true' }
   const options = { timeoutMs: SECONDS_MAX * 1000, env }
-  const { code, stdout, stderr } = await run(process.execPath, [tsx, path.join('examples', file)], options)
+  const program = path.join(compiled, file.replace(/\.ts$/, '.js'))
+  const { code, stdout, stderr } = await run(process.execPath, ['--enable-source-maps', program], options)
   const output = `${stdout}${stderr}`
   expect(code !== null, `still running after ${SECONDS_MAX} s\n${output}`)
   expect(code === 0, `exit code ${code}\n${output}`)
