@@ -253,10 +253,10 @@ export class MessageColumnReader {
       throw new CheckpointFormatError('a message has invalid metadata')
     }
     const deaths = Array.from({ length: count }, () => this.#readRecord(from))
-    const order = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
+    const { key, priority } = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
     const sent = hasFlag(flags, SENT) ? from.text() : undefined
     const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
-    const times = { ttlMs, expiresMs, enqueuedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
+    const enqueuedMs = hasFlag(flags, JOINED) ? from.number() : 0
     const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
     const lastError = hasFlag(flags, LAST_ERROR) ? { index: from.integer(), position: from.uint32() } : undefined
     if (lastError !== undefined) this.#references.add(lastError.index)
@@ -266,9 +266,12 @@ export class MessageColumnReader {
       crashCount,
       deaths,
       isDead,
-      ...times,
+      ttlMs,
+      expiresMs,
+      enqueuedMs,
       bytes,
-      ...order,
+      key,
+      priority,
       given,
       sent,
       transfer,
