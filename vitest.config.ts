@@ -72,6 +72,12 @@ const projects = [
     isolate: false,
   },
   { name: 'processes-mocking', include: files('runtimes/hidden-socket'), ...withModuleRunner },
+  // These run simulated clusters, whose code is then compiled only once.
+  {
+    name: 'processes-simulated',
+    include: files('system/{regressions,rolling-restart,schedules,streams}'),
+    isolate: false,
+  },
   // These replace clocks or other process-wide state.
   {
     name: 'processes-isolated',
