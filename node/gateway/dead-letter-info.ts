@@ -1,5 +1,5 @@
 /** The dead-letter records of a message in the form that clients receive, and the topic that it was republished to. */
-import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../wire/frames/deliver.ts'
+import type { OutgoingDelivery, DeadLetterNotice } from '../../wire/frames/deliver.ts'
 import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
@@ -12,11 +12,11 @@ export function deadLetterInfo(
   { error: _error, from, to: _to, origin: _origin, owner: _owner, pushedAt: _pushedAt, ...death }: DeadLetterRecord,
   error: HandlerError | undefined,
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
-): ToldDeath {
+): DeadLetterNotice {
   const { topic, exchange } = from === undefined ? (published ?? {}) : deliveredDestination(from)
   return {
     ...death,
-    ...(error as Pick<ToldDeath, keyof HandlerError> | undefined),
+    ...(error as Pick<DeadLetterNotice, keyof HandlerError> | undefined),
     ...(topic !== undefined && { topic }),
     ...(exchange !== undefined && { exchange }),
   }
@@ -31,7 +31,7 @@ export function deathBytes(deaths: readonly HandlerError[]): number {
 export function withDeaths(
   published: OutgoingDelivery,
   deaths: readonly DeadLetterRecord[],
-  infos: readonly ToldDeath[],
+  infos: readonly DeadLetterNotice[],
 ): OutgoingDelivery {
   const to = deaths.find((death) => death.to !== undefined)?.to
   return { ...published, ...(to !== undefined && { exchange: undefined, ...deliveredDestination(to) }), deaths: infos }

@@ -15,7 +15,7 @@ import { FrameKind } from '../../wire/frame.ts'
 import {
   encodeDeliverFrame,
   type OutgoingDelivery,
-  type DeadLetterNotice as ToldDeath,
+  type DeadLetterNotice,
 } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
@@ -70,7 +70,7 @@ function deadLetterInfos(
   { errors }: Outbox,
   deaths: readonly DeadLetterRecord[],
   published: OutgoingDelivery,
-): ToldDeath[] {
+): DeadLetterNotice[] {
   return deaths.map((death) => deadLetterInfo(death, death.error && errors.get(keyOf(death.error)), published))
 }
 

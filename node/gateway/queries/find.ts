@@ -128,8 +128,8 @@ export async function findMessage(
  * known because the session has ended.
  */
 export function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
-  const summary = machine.sessions.get(session)
-  if (summary !== undefined) return sequence <= summary.lastSequence
+  const info = machine.sessions.get(session)
+  if (info !== undefined) return sequence <= info.lastSequence
   return entryIndexOf(session) > machine.appliedIndex ? false : undefined
 }
 

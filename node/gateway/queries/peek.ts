@@ -2,7 +2,7 @@
  * Reads the bodies of queued messages for `peek`, and the errors with which they failed. Both are copied, so that no
  * entry is retained while the answer waits to be sent.
  */
-import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
+import type { OutgoingDelivery, DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
@@ -37,9 +37,9 @@ export async function readDeaths(
   bodies: BodyReader,
   deaths: readonly DeadLetterRecord[],
   published?: OutgoingDelivery,
-): Promise<ToldDeath[]> {
+): Promise<DeadLetterNotice[]> {
   const reader = new MessageReader()
-  const infos: ToldDeath[] = []
+  const infos: DeadLetterNotice[] = []
   for (const death of deaths) {
     const { error: place } = death
     const entry = place === undefined ? undefined : await bodies.entryAt(place.index)

@@ -8,7 +8,7 @@
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
-import { BACKFILL_STALL_MS, BACKFILL_WAIT_MS, TIMER_RUN_MAX } from '../base/constants.ts'
+import { BACKFILL_STALL_MS, BACKFILL_WAIT_MS, TIMER_WORK_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
 import { expireCompacted } from '../delivery/compaction.ts'
 import { expire, routeDeferred } from '../delivery/dead-letters.ts'
@@ -107,7 +107,7 @@ function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): v
     if (!isDue) unfinished.shift()
     // A timer that ran in between may have stopped this one, by deleting its subject.
     if (timer.slot < 0) continue
-    context.work -= 1 + run(context, timer.due, isShared ? Math.min(context.work, TIMER_RUN_MAX) : context.work)
+    context.work -= 1 + run(context, timer.due, isShared ? Math.min(context.work, TIMER_WORK_MAX) : context.work)
     if (!isShared || timer.atMs > nowMs) continue
     timers.set(timer, nowMs + 1)
     unfinished.push(timer)
@@ -183,7 +183,7 @@ export function endWaits(context: ApplyContext, postponedGroups: number): void {
   const { state } = context
   const { waits, work, dirtyQueues, timeMs, clockMs } = state
   const isShared = isWorkShared(state)
-  let left = isShared ? TIMER_RUN_MAX : context.work
+  let left = isShared ? TIMER_WORK_MAX : context.work
   for (let wait = waits.first; wait !== undefined && wait.atMs <= timeMs && left > 0; wait = waits.first) {
     if (work.size > 0 || dirtyQueues.size > postponedGroups) return
     const { id, session, queue } = wait.due

@@ -4,7 +4,7 @@
  * equal metadata may share one.
  */
 
-import type { DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
@@ -19,7 +19,7 @@ export interface ErrorLocation {
 }
 
 /** Records how often the message was dead-lettered from one queue for one reason. */
-export interface DeadLetterRecord extends Omit<ToldDeath, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
+export interface DeadLetterRecord extends Omit<DeadLetterNotice, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
   readonly error?: ErrorLocation
   /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string

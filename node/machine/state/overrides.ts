@@ -38,26 +38,26 @@ export class Overrides {
    * The names of the queues that overrides give as `deadLetter`, and whether an override has `maxBytes`. Computed on
    * first use.
    */
-  #summary: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
+  #derived: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
   /** Whether one of the overrides has `maxBytes`. */
   get limitsBytes(): boolean {
-    return this.#summarized().limitsBytes
+    return this.#derive().limitsBytes
   }
 
   /** Whether an override sends the dead letters of other queues to this one. */
   namesDeadLetterQueue(name: string): boolean {
-    return this.#summarized().deadLetterQueues.has(name)
+    return this.#derive().deadLetterQueues.has(name)
   }
 
-  #summarized() {
-    this.#summary ??= {
+  #derive() {
+    this.#derived ??= {
       deadLetterQueues: new Set(
         [...this].map(({ pattern, settings }) => settings.deadLetter !== pattern && settings.deadLetter),
       ),
       limitsBytes: [...this].some(({ settings }) => settings.maxBytes !== undefined),
     }
-    return this.#summary
+    return this.#derived
   }
 
   get size(): number {
@@ -87,7 +87,7 @@ export class Overrides {
 
   delete(pattern: string): void {
     this.#found = new WeakMap()
-    this.#summary = undefined
+    this.#derived = undefined
     const previous = this.#byPattern.get(pattern)
     if (previous === undefined) return
     this.#byPattern.delete(pattern)

@@ -17,7 +17,7 @@ export class Cursor {
   turn = 0
   /** When the first message of the last refill was stored, by the wall clock. */
   takenMs = 0
-  /** The machine time at which a backfill (a backfill frame) last moved the cursor. */
+  /** The machine time at which a backfill last moved the cursor. */
   backfilledMs = 0
   /** The number of messages in the queue's backlog after the last refill, and an estimate of their size. */
   heldCount = 0

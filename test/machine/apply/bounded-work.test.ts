@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ASSIGNMENTS_PER_ENTRY_MAX, TIMER_RUN_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import { ASSIGNMENTS_PER_ENTRY_MAX, TIMER_WORK_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
@@ -252,7 +252,7 @@ describe('more due messages than one entry may process', () => {
     world.raise(4)
     const client = world.open({ leaseMs: NEVER_MS })
     const names = ['q0', 'q1', 'q2', 'q3', 'q4', 'q5']
-    const count = TIMER_RUN_MAX + 100
+    const count = TIMER_WORK_MAX + 100
     for (const name of names) client.queue(name, 'a')
     publish(client, count)
     for (const name of names) {

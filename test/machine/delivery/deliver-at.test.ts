@@ -1,6 +1,6 @@
 /** Messages that are scheduled for a wall-clock time, whatever the clock does. */
 import { describe, expect, it } from 'vitest'
-import { TIMER_RUN_MAX } from '../../../node/machine/base/constants.ts'
+import { TIMER_WORK_MAX } from '../../../node/machine/base/constants.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
@@ -41,10 +41,10 @@ describe('Messages that were published together for a later time', () => {
     'are enqueued identically on a node that was restored from a checkpoint: %j',
     (attributes) => {
       const { world, send, stats } = scene()
-      send(HOUR_MS, attributes, TIMER_RUN_MAX + 5)
-      expect(stats()).toEqual([0, TIMER_RUN_MAX + 5])
+      send(HOUR_MS, attributes, TIMER_WORK_MAX + 5)
+      expect(stats()).toEqual([0, TIMER_WORK_MAX + 5])
       world.advance(HOUR_MS)
-      expect(stats()).toEqual([TIMER_RUN_MAX + 5, 0])
+      expect(stats()).toEqual([TIMER_WORK_MAX + 5, 0])
     },
   )
 })
