@@ -31,7 +31,7 @@ export const errorKinds = {
     outcome: 'not-applied',
   },
   Forbidden: {
-    meaning: 'the user lacks a right, or no user may do it; the message says which',
+    meaning: 'a permission of the user is missing, or no user may do it; the message says which',
     retryable: false,
     outcome: 'not-applied',
   },

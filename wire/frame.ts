@@ -70,7 +70,7 @@ export const LOG_FRAME_VERSION = 1
  * The header of a log frame:
  *
  *      0 u8  kind        1 u8  version      2 u16 group       4 u32 length of the frame, header included
- *      8 f64 session    16 f64 epoch of the attachment       24 f64 first sequence (publish, control) or tag (settle)
+ *      8 f64 session    16 f64 epoch of the attachment       24 f64 first sequence, or tag (settle)
  *     32 f64 seen: the client knows all outcomes up to it    40 u32 count    44 u32 bytes of the table after the header
  */
 export const LOG_HEADER_BYTES = 48

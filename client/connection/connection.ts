@@ -51,7 +51,7 @@ export interface ConnectionCallbacks {
   /** May throw MeshError Protocol; the socket is then dropped. */
   attached(welcome: Welcome): void
   /**
-   * A frame has arrived on an attached socket. `isFormer` is true for the socket that the client has moved away from.
+   * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away from.
    * An error thrown here ends the socket, not the client.
    */
   receive(frame: Uint8Array, isPreviousNode: boolean): void

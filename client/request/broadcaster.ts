@@ -150,7 +150,7 @@ export class Broadcaster {
   }
 
   /**
-   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isFormer` is true for
+   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isPreviousNode` is true for
    * the socket that the client is leaving, of which only the responses to sent broadcasts still count.
    */
   heard(notices: readonly BroadcastNotice[], isPreviousNode: boolean): void {

@@ -14,7 +14,7 @@ export class WaitingFrames {
   #large: Uint8Array[] = []
   /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
-  /** When the first large frame reached the head of its list. */
+  /** Since when the oldest frame of `#large` has been first in that list. After LARGE_WAIT_MS_MAX it gets priority. */
   #largeSinceMs = 0
   #bytes = 0
 

@@ -54,8 +54,8 @@ export interface CompactionPlan {
    */
   readonly pinned?: () => readonly LiveEntries[]
   /**
-   * Creates the object that removes unneeded messages from retained entries, or returns undefined if entries must stay
-   * whole. `live` lists all needed entries, including those from `pinned`.
+   * Creates the object that removes unneeded messages from retained entries, or returns undefined if it is not known
+   * which of their messages are needed. The argument has this plan's `live` entries and those that its `pinned` returns.
    */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
   /** Returns true when a newer plan waits: no more segments are rewritten for this one. */

@@ -142,7 +142,7 @@ export class Backfiller implements GroupBackfiller {
    */
   async #propose(frames: readonly Uint8Array[], isOver: () => boolean): Promise<void> {
     const { clock, propose, space } = this.#options
-    // The disks may have filled up during the read, and one message may be far larger than FEED_BYTES_MAX.
+    // The disks may have filled up during the read, and one message may be far larger than BACKFILL_BYTES_MAX.
     if (space.isShortFor(frames.reduce((sum, { length }) => sum + length, 0))) return
     for (const frame of frames) propose(frame)
     await new Promise<void>((resolve) => {

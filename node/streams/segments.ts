@@ -302,7 +302,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return unused.length > 0
   }
 
-  /** Registers the files that previous ranges of the node have left on disk. */
+  /** Registers the files that previous boots of the node have left on disk. */
   async #list(): Promise<void> {
     if (this.#isListed) return
     this.#isListed = true

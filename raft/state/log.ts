@@ -321,7 +321,7 @@ export class RaftLog {
     this.#evict()
   }
 
-  /** Makes the cache forget, step by step, how far its readers have lagged. Call it about once a second. */
+  /** Lowers the number of applied entries that the cache keeps for lagging readers. Call it about once a second. */
   shrinkCache(): void {
     this.#keptEntries = Math.floor(this.#keptEntries * SHRINK_TO)
     this.#evict()

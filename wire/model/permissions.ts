@@ -108,7 +108,7 @@ export function isPlainPermission(permission: string): permission is PlainRight 
 }
 
 /**
- * Whether the granted permissions include `right` for the subject. The subject is a topic, a queue name, or a pattern,
+ * Whether the granted permissions include `permission` for the subject. The subject is a topic, a queue name, or a pattern,
  * in which case every name that it matches must be allowed. Without a subject, the permission must be granted for at
  * least one name.
  */

@@ -32,8 +32,8 @@ export class QueryPermissions {
       case 'nextRuns':
         if (!session.may('queues') && !session.may('admin')) session.require('publish')
         return
-      // Each command of a dry run needs its own permission. A user who can declare nothing must not make the node copy
-      // its state.
+      // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
+      // itself checks the permission for each of its commands (node/machine/dry-run.ts).
       case 'dryRun':
         if (!session.may('queues')) session.require('manage')
         return

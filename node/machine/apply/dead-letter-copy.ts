@@ -1,7 +1,7 @@
 /**
- * Applies a backfill frame that names a stream. Such a frame has the leader's copy of the oldest dead letter that waits
- * for the stream. A stream needs the exact size of a message and stores no dead-letter records, so it cannot store a
- * reference as a queue does.
+ * Stores a dead letter in a stream. A queue can refer to the original message in the log, but a stream cannot: it needs
+ * the message's exact size, and has no field for the dead-letter records (where and why the message failed). So the leader
+ * proposes a copy of the oldest waiting dead letter, in a backfill frame that names the stream instead of a group.
  *
  * The frame names the order key of its dead letter, so each is stored once, however many leaders propose it.
  */

@@ -1,7 +1,7 @@
 /**
  * The rule for each kind of timer. An entry runs the timers that are due by its timestamp, up to its work budget.
  *
- * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one range allows.
+ * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows.
  * It is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else
  * in a later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own
  * queue.

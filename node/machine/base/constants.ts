@@ -10,7 +10,7 @@
 export const WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * Maximum work of one range of a resumable timer, since machine version 4, so that several timers make progress in each
+ * Maximum work of one run of a resumable timer, since machine version 4, so that several timers make progress in each
  * entry. Also the maximum number of receives that time out in one entry.
  */
 export const TIMER_WORK_MAX = 4096

@@ -16,7 +16,7 @@ import type { Session, State } from '../state/state.ts'
 
 type CommandType = ControlCommand['type']
 
-/** The changes that every machine version with users reports. */
+/** The commands that go to the audit log in every machine version that has users. */
 const changes: readonly CommandType[] = [
   'configureQueue',
   'overrideSettings',

@@ -342,7 +342,7 @@ export class Partition {
     tail.append(range, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
   }
 
-  /** Allocates the next offset for a compacted partition, whose messages are in `latest`. The tail stays empty. */
+  /** Allocates the next offset for a compacted partition, whose messages are in `compacted`. The tail stays empty. */
   takeOffset(): number {
     this.tail.skip()
     return this.#first++

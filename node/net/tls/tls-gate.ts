@@ -39,7 +39,7 @@ export class TlsGate {
     this.#memberServer = options.hasMembers && hasCa ? this.#makeServer(true) : undefined
   }
 
-  /** Handles a newly accepted connection. */
+  /** Reads a new connection's first bytes, and starts TLS, or else serves or refuses the connection as plain text. */
   admit(socket: Socket): void {
     const close = () => socket.destroy()
     // Unlike the socket's own timeout, this one does not start again with each byte.

@@ -1,5 +1,5 @@
 /**
- * Finds out which awaited jobs can no longer range in their queue. The state machine knows a queued message by its
+ * Finds out which awaited jobs can no longer run in their queue. The state machine knows a queued message by its
  * position in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once,
  * which reads the log, and later checks only look for that position in the in-memory state.
  */

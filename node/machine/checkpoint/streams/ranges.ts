@@ -1,5 +1,5 @@
 /**
- * How a checkpoint stores the ranges of streams and of Kafka transactions. A range is a range of adjacent messages in
+ * How a checkpoint stores the ranges of streams and of Kafka transactions. A range consists of adjacent messages in
  * one log entry. There may be millions of ranges, so they are not declared as tables.
  *
  *     log index, signed, as the difference to the previous row | envelope | position | count | bytes | further numbers
@@ -46,7 +46,7 @@ export function rangeRows<Range extends LoggedRange>(
   })
 }
 
-/** Reads the rows that `runRows` has written. The caller reads the further numbers after each range. */
+/** Reads the rows that `rangeRows` has written. The caller reads the further numbers after each range. */
 export function* readRanges(
   from: ChunkReader,
   rows: number,
