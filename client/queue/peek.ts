@@ -3,7 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { defaults } from '../../wire/limits.ts'
-import { allDeaths } from '../../wire/message/dead-letter-history.ts'
+import { allDeadLetterRecords } from '../../wire/message/dead-letter-history.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { integer, rejectUnknown } from '../base/options.ts'
 import { LazyContent } from '../message/lazy-content.ts'
@@ -69,7 +69,7 @@ export class Stored extends LazyContent implements StoredMessage {
     this.exchange = exchange
     this.attempt = attempt
     this.timestamp = new Date(wallMs)
-    this.deadLetters = deadLettersOf(allDeaths(row.message, deaths))
+    this.deadLetters = deadLettersOf(allDeadLetterRecords(row.message, deaths))
     this.key = key
     this.priority = priority
   }

@@ -4,7 +4,7 @@
  */
 import type { Clock, Entry } from '../../raft/index.ts'
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
-import { allDeaths, historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
+import { allDeadLetterRecords, historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
 import {
   type CopyPlan,
   DEAD_LETTER_COPIES_MAX,
@@ -13,7 +13,7 @@ import {
   envelopeDestination,
 } from '../machine/index.ts'
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
-import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
+import { deadLetterInfo, withDeadLetterRecords } from './dead-letter-info.ts'
 
 /** How long to wait for a log entry that is fetched from a peer. Other streams and groups are blocked meanwhile. */
 const ENTRY_WAIT_MS = 1_000
@@ -71,7 +71,7 @@ export class DeadLetterCopies {
       if (settled === 'late') return settled
       notices.push(deadLetterInfo(death, settled && reader.readError(settled, death.error!.position), published))
     }
-    return withDeaths(published, metadata!.deaths, notices)
+    return withDeadLetterRecords(published, metadata!.deaths, notices)
   }
 
   async #entryAt(index: number): Promise<Entry | 'late' | undefined> {
@@ -100,7 +100,7 @@ function copyOf(
 ): Parameters<typeof encodeBackfillFrame>[2] {
   const { session, sequence, wallMs, topic, exchange, key, priority } = delivery
   const previous = historyOf(delivery.message)
-  const deaths = allDeaths(delivery.message, delivery.deaths!)
+  const deaths = allDeadLetterRecords(delivery.message, delivery.deaths!)
   const [before, now] = [previous?.copies ?? 1, metadata!.transfer?.copies ?? 1]
   const isTooMany =
     deaths.length > DEAD_LETTER_RECORDS_MAX || (before > 1 && now > 1 && before * now > DEAD_LETTER_COPIES_MAX)

@@ -1,5 +1,5 @@
 /** The dead-letter records of a message in the form that clients receive, and the topic that it was republished to. */
-import type { OutgoingDelivery, DeadLetterNotice } from '../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
@@ -23,12 +23,12 @@ export function deadLetterInfo(
 }
 
 /** The maximum number of bytes that the errors of these records add to a frame. */
-export function deathBytes(deaths: readonly HandlerError[]): number {
+export function recordBytes(deaths: readonly HandlerError[]): number {
   return deaths.reduce((sum, death) => sum + errorBytesMax(death), 0)
 }
 
 /** The message as it arrived in its queue: a republished dead letter has a new topic. */
-export function withDeaths(
+export function withDeadLetterRecords(
   published: OutgoingDelivery,
   deaths: readonly DeadLetterRecord[],
   infos: readonly DeadLetterNotice[],

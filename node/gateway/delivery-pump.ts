@@ -12,11 +12,7 @@
 
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import {
-  encodeDeliverFrame,
-  type OutgoingDelivery,
-  type DeadLetterNotice,
-} from '../../wire/frames/deliver.ts'
+import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
@@ -24,7 +20,7 @@ import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
-import { deadLetterInfo, deathBytes, withDeaths } from './dead-letter-info.ts'
+import { deadLetterInfo, recordBytes, withDeadLetterRecords } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -165,10 +161,12 @@ export class DeliveryPump {
       isTooLarge = delivery.message.length + REST_BYTES_MAX > clientFrameBytesMax
       if (isTooLarge) break
       const whole =
-        deaths === undefined ? delivery : withDeaths(delivery, deaths, deadLetterInfos(outbox, deaths, delivery))
+        deaths === undefined
+          ? delivery
+          : withDeadLetterRecords(delivery, deaths, deadLetterInfos(outbox, deaths, delivery))
       deliveries.push(effect.transferred?.[row] ? withDispatchTopic(bindings, effect.consumer, whole) : whole)
       bytes += delivery.message.length
-      if (whole.deaths !== undefined) bytes += deathBytes(whole.deaths)
+      if (whole.deaths !== undefined) bytes += recordBytes(whole.deaths)
       row++
     }
     if (row > first) {

@@ -252,7 +252,7 @@ export class Gateway implements ClientEffects {
       case 'consumerGroupChanged':
       case 'scheduleChanged':
       case 'seal':
-      case 'feedable':
+      case 'backfillDue':
         return
       case 'streamChanged':
         return this.#queries.partitions.wake(effect.stream)

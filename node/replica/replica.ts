@@ -398,7 +398,7 @@ export class Replica implements StateMachine {
     gateway.perform(effect)
     requests.perform(effect)
     if (effect.type === 'seal') this.#node.segments.seal(effect)
-    if (effect.type === 'feedable') this.#node.backfiller.wake(effect.queue)
+    if (effect.type === 'backfillDue') this.#node.backfiller.wake(effect.queue)
     if (effect.type === 'consumerGroupChanged') this.coordinator.wake(effect.group)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)

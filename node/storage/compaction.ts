@@ -235,7 +235,7 @@ export class Compaction {
     for (let piece = nextPiece(rows, this.#pace.pieceBytes); !isOver(); ) {
       const startedAt = this.#log.now()
       const written = await Promise.all(
-        [...piece.places].map(([log, placement]) => log.rewrite(placement, this.#cutterOf(log))),
+        [...piece.locations].map(([log, placement]) => log.rewrite(placement, this.#cutterOf(log))),
       )
       const writtenBytes = written.reduce((sum, bytes) => sum + bytes, 0)
       this.#bytesCopied += writtenBytes
@@ -267,7 +267,7 @@ function* retainedIn(victims: readonly number[], found: readonly Found[]): Gener
 
 /** The entries that are written in one step. */
 interface Piece {
-  readonly places: ReadonlyMap<GroupLog, PlacementBuilder>
+  readonly locations: ReadonlyMap<GroupLog, PlacementBuilder>
   /** The number of segments whose last needed entry is copied in this step, so that they can be removed after it. */
   readonly segments: number
   readonly isLast: boolean
@@ -278,22 +278,22 @@ interface Piece {
  * fetched again since the search is in another segment by now, and is skipped.
  */
 function nextPiece(rows: Iterator<Row | undefined>, bytesMin: number): Piece {
-  const places = new Map<GroupLog, PlacementBuilder>()
+  const locations = new Map<GroupLog, PlacementBuilder>()
   let bytes = 0
   let segments = 0
   while (bytes < bytesMin) {
     const { value: row, done } = rows.next()
-    if (done) return { places, segments, isLast: true }
+    if (done) return { locations, segments, isLast: true }
     if (row === undefined) {
       segments++
       continue
     }
-    const place = row.log.held.retainedLocation(row.index)
-    if (place?.sequence !== row.sequence) continue
-    bytes += RECORD_HEADER_BYTES + place.bodyBytes
-    const placement = places.get(row.log) ?? new PlacementBuilder()
-    if (placement.indexes.length === 0) places.set(row.log, placement)
-    placement.add(row.index, row.sequence, place.offset, place.bodyBytes)
+    const location = row.log.held.retainedLocation(row.index)
+    if (location?.sequence !== row.sequence) continue
+    bytes += RECORD_HEADER_BYTES + location.bodyBytes
+    const placement = locations.get(row.log) ?? new PlacementBuilder()
+    if (placement.indexes.length === 0) locations.set(row.log, placement)
+    placement.add(row.index, row.sequence, location.offset, location.bodyBytes)
   }
-  return { places, segments, isLast: false }
+  return { locations, segments, isLast: false }
 }

@@ -328,9 +328,9 @@ export class Wal implements SharedLog {
     this.#pendingWrite = this.#stats.syncs
     const states = this.#writtenStates
     const openingBytes = states.reduce((sum, state) => sum + state.bytes, 0)
-    const place = await this.#writer.location(BATCH_HEADER_BYTES + taken.recordBytes, openingBytes)
-    const { sequence, seed, offset } = place
-    const batch = place.isFirst ? withOpening(taken, states) : taken
+    const location = await this.#writer.place(BATCH_HEADER_BYTES + taken.recordBytes, openingBytes)
+    const { sequence, seed, offset } = location
+    const batch = location.isFirst ? withOpening(taken, states) : taken
     const batchBytes = BATCH_HEADER_BYTES + batch.recordBytes
     const buffers = this.#builder.encode(batch, this.#writer.end.lastBatch + 1, states.length, seed, offset)
     const { clock, onSync } = this.#options

@@ -51,11 +51,14 @@ export function machineOf(chunks: readonly Uint8Array[]): Machine {
   return machine
 }
 
+const RELEASED_NAMES = new Map(Object.entries({ ranges: 'runs', logRange: 'place', logRanges: 'places' }))
+
 /** Hashes effects regardless of the order of their fields, and with the field names of the releases. */
-function sorted(_key: string, value: unknown): unknown {
+function sorted(key: string, value: unknown): unknown {
+  if (key === 'type' && value === 'backfillDue') return 'feedable'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  const fields = Object.entries(value).map(([name, field]) => [name === 'ranges' ? 'runs' : name, field] as const)
+  const fields = Object.entries(value).map(([name, field]) => [RELEASED_NAMES.get(name) ?? name, field] as const)
   return Object.fromEntries(fields.sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 

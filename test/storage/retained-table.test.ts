@@ -76,7 +76,7 @@ class Run {
     for (let index = from % 7; index < INDEX_MAX; index += 97) {
       const row = this.model.get(index)
       expect(this.table.has(index)).toBe(row !== undefined)
-      expect(this.table.placeOf(index)).toEqual(row && { sequence: row[1], offset: row[2], bodyBytes: row[3] })
+      expect(this.table.locationOf(index)).toEqual(row && { sequence: row[1], offset: row[2], bodyBytes: row[3] })
     }
   }
 
@@ -129,7 +129,7 @@ test('dropped rows are gone at once, and a row that is put meanwhile stays', () 
   table.drop({ before: 15_001, isNeeded: (index) => index % 2 === 0 })
   expect([table.has(1), table.has(2), table.has(14_999), table.has(15_001)]).toEqual([false, true, false, true])
   table.put(14_999, 7, 7, 7)
-  expect(table.placeOf(14_999)).toEqual({ sequence: 7, offset: 7, bodyBytes: 7 })
+  expect(table.locationOf(14_999)).toEqual({ sequence: 7, offset: 7, bodyBytes: 7 })
   expect(table.purge(5_000)).toBe(true)
   table.put(3, 7, 7, 7)
   while (table.purge(5_000));

@@ -14,7 +14,7 @@
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
-import { allDeaths, hasHistory } from '../message/dead-letter-history.ts'
+import { allDeadLetterRecords, hasHistory } from '../message/dead-letter-history.ts'
 import type { OutgoingDelivery } from '../model/delivery.ts'
 import { decode, encode } from '../values/msgpack.ts'
 
@@ -186,7 +186,8 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             dispatchTopic: valueAt(extras.dispatchTopic, i),
           },
     )
-    if (hasHistory(message)) deliveries[i] = { ...deliveries[i]!, deaths: allDeaths(message, deliveries[i]!.deaths) }
+    if (hasHistory(message))
+      deliveries[i] = { ...deliveries[i]!, deaths: allDeadLetterRecords(message, deliveries[i]!.deaths) }
     start = end
   }
   return { consumer, deliveries }

@@ -55,7 +55,7 @@ export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
 }
 
 /** All records of a message: the `later` ones that its queue keeps, and then those that it had in a stream. */
-export function allDeaths<Later extends readonly DeadLetterNotice[] | undefined>(
+export function allDeadLetterRecords<Later extends readonly DeadLetterNotice[] | undefined>(
   message: Uint8Array,
   later: Later,
 ): Later | DeadLetterNotice[] {

@@ -27,7 +27,7 @@ export interface EntryRange {
    * too.
    */
   readonly id: bigint | undefined
-  readonly place?: LogRange
+  readonly logRange?: LogRange
   /** The node's StreamSegment, a type that wire/ does not know. */
   readonly segment?: object
 }
@@ -46,7 +46,7 @@ export interface KeyDescription {
   readonly length: number
   /** The remaining TTL. Infinity if the key does not expire. */
   readonly ttlMs?: number
-  readonly place?: LogRange
+  readonly logRange?: LogRange
   /**
    * For a missing value whose name a list or stream shares: the description of that list or stream. LLEN, XLEN and
    * XREAD use it.
@@ -109,7 +109,7 @@ export interface Results extends Record<OperationType, object> {
   delete: Counted
   push: { readonly length: number }
   /** `name` is the list that was popped. It is undefined if no list had a message. */
-  pop: { readonly name: string | undefined; readonly places: readonly LogRange[] }
+  pop: { readonly name: string | undefined; readonly logRanges: readonly LogRange[] }
   /** The messages in their order from left to right. */
   peek: { readonly messages: readonly MessageHandle[] }
   remove: Counted

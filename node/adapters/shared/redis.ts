@@ -25,7 +25,7 @@ export interface RedisServices {
    * Reads the bodies of a result's messages from the log. The log may have dropped removed messages unless the result
    * is pinned. `onBytes` gets the size of each message, and may throw to end the read. Rejects with MeshError.
    */
-  messagesAt(places: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
+  messagesAt(logRanges: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
   /**
    * Reads the entries of each range of a stream, from the log or from segments. Otherwise it works like `messagesAt`.
    */

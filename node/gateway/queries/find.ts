@@ -7,12 +7,12 @@ import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { isPublishKind } from '../../../wire/frames/publish-header.ts'
 import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
-import { allDeaths } from '../../../wire/message/dead-letter-history.ts'
+import { allDeadLetterRecords } from '../../../wire/message/dead-letter-history.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { SEARCH_MS } from './message-source.ts'
-import { readDeaths } from './peek.ts'
+import { readDeadLetterRecords } from './peek.ts'
 
 /** The maximum number of reads of one binary search. */
 export const PROBES_MAX = 48
@@ -200,10 +200,10 @@ async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): P
   const all: FoundCopy[] = []
   const reader = new MessageReader()
   for (const { index, position, ...copy } of copies) {
-    const deaths = await readDeaths(bodies, copy.deaths)
+    const deaths = await readDeadLetterRecords(bodies, copy.deaths)
     const entry = await bodies.entryAt(index)
     const stored = entry && reader.read(entry, position, 1)
-    all.push({ ...copy, deaths: stored === undefined ? deaths : allDeaths(stored.message, deaths) })
+    all.push({ ...copy, deaths: stored === undefined ? deaths : allDeadLetterRecords(stored.message, deaths) })
   }
   return all
 }

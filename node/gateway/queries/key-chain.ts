@@ -65,12 +65,12 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
 /** Reads the message at `offset` and its link to the previous one. Undefined if retention has removed the message. */
 async function linkAt({ machine, reader }: ChainSource, stream: string, offset: number): Promise<Link | undefined> {
   const makePlan = () => {
-    const place = machine.streams.placeOf(stream, offset)
-    if (place === undefined) return { ranges: [] }
-    if (!('envelope' in place))
-      return { ranges: [], sealed: { partition: 0, segment: place, offset, end: offset + 1, skipped: [] } }
-    const position = place.position + offset - place.offset
-    return { ranges: [{ partition: 0, offset, count: 1, index: place.index, position }], range: place }
+    const location = machine.streams.locationOf(stream, offset)
+    if (location === undefined) return { ranges: [] }
+    if (!('envelope' in location))
+      return { ranges: [], sealed: { partition: 0, segment: location, offset, end: offset + 1, skipped: [] } }
+    const position = location.position + offset - location.offset
+    return { ranges: [{ partition: 0, offset, count: 1, index: location.index, position }], range: location }
   }
   const { plan, record, messages, lost } = await reader.readPlanned(stream, makePlan, 1)
   if (lost !== undefined) return { lostUntil: offset + 1 }

@@ -6,9 +6,9 @@ import { type MessagePage, messageStates, type QueuedMessage } from '../../../wi
 import { runInSlices } from '../../base/time-slice.ts'
 import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy, UnreadView } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
-import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
+import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
 import { cursorText, type MessageSource, readCursor } from './message-source.ts'
-import { PEEK_BYTES_MAX, readDeaths } from './peek.ts'
+import { PEEK_BYTES_MAX, readDeadLetterRecords } from './peek.ts'
 import { isUnreadCursor, listUnread } from './unread/scan.ts'
 
 const NO_BODY = new Uint8Array(0)
@@ -67,13 +67,13 @@ export async function readCopies(
     if (found === undefined) continue
     const published = { ...found, message: withBodies ? found.message.slice() : NO_BODY }
     const infos = withBodies
-      ? await readDeaths(bodies, deaths, published)
+      ? await readDeadLetterRecords(bodies, deaths, published)
       : deaths.map((death) => deadLetterInfo(death, undefined, published))
     const errorEntry = withBodies ? errorAt && (await bodies.entryAt(errorAt.index)) : undefined
     const lastError = errorEntry && reader.readError(errorEntry, errorAt!.position)
-    bytes += published.message.length + deathBytes([...infos, lastError ?? {}])
+    bytes += published.message.length + recordBytes([...infos, lastError ?? {}])
     if (messages.length > 0 && bytes > PEEK_BYTES_MAX) return { messages, read }
-    const message = deaths.length === 0 ? published : withDeaths(published, deaths, infos)
+    const message = deaths.length === 0 ? published : withDeadLetterRecords(published, deaths, infos)
     messages.push({ ...message, ...copy, ...(lastError && { lastError }) })
   }
   return { messages, read: copies.length }

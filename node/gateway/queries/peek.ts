@@ -2,10 +2,10 @@
  * Reads the bodies of queued messages for `peek`, and the errors with which they failed. Both are copied, so that no
  * entry is retained while the answer waits to be sent.
  */
-import type { OutgoingDelivery, DeadLetterNotice } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
-import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
+import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
 
 /** The maximum number of messages of one answer. */
 export const PEEK_MESSAGES_MAX = 100
@@ -24,16 +24,16 @@ export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Pr
     if (found === undefined) continue
     const message = { ...found, message: found.message.slice() }
     const deaths = peeked.deaths[row] ?? []
-    const infos = await readDeaths(bodies, deaths, message)
-    bytes += found.message.length + deathBytes(infos)
+    const infos = await readDeadLetterRecords(bodies, deaths, message)
+    bytes += found.message.length + recordBytes(infos)
     if (messages.length > 0 && bytes > PEEK_BYTES_MAX) break
-    messages.push(deaths.length === 0 ? message : withDeaths(message, deaths, infos))
+    messages.push(deaths.length === 0 ? message : withDeadLetterRecords(message, deaths, infos))
   }
   return messages
 }
 
 /** Reads the errors with which a message became a dead letter. */
-export async function readDeaths(
+export async function readDeadLetterRecords(
   bodies: BodyReader,
   deaths: readonly DeadLetterRecord[],
   published?: OutgoingDelivery,
@@ -41,9 +41,9 @@ export async function readDeaths(
   const reader = new MessageReader()
   const infos: DeadLetterNotice[] = []
   for (const death of deaths) {
-    const { error: place } = death
-    const entry = place === undefined ? undefined : await bodies.entryAt(place.index)
-    const error = entry === undefined ? undefined : reader.readError(entry, place!.position)
+    const { error: location } = death
+    const entry = location === undefined ? undefined : await bodies.entryAt(location.index)
+    const error = entry === undefined ? undefined : reader.readError(entry, location!.position)
     infos.push(deadLetterInfo(death, error, published))
   }
   return infos

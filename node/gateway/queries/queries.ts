@@ -211,17 +211,17 @@ export class Queries implements QueryHandler {
    * change.
    */
   #permissionsFor(session: ClientSession, query: Query): QueryPermissions {
-    const rights = new QueryPermissions(session, this.#replica.machine)
-    rights.check(query)
-    return rights
+    const permissions = new QueryPermissions(session, this.#replica.machine)
+    permissions.check(query)
+    return permissions
   }
 
   /** Selects the messages that the query asks for and that its user may read. Throws as `#permissionsFor` does. */
   #filterFor(session: ClientSession, query: Query): DeadLetterFilter {
     const { name = '', origin, reason } = query
-    const rights = this.#permissionsFor(session, query)
-    if (rights.reads(name)) return { origin, reason }
-    return { origin, reason, isVisible: ({ queue, owner }) => rights.seesOrigin(queue, owner) }
+    const permissions = this.#permissionsFor(session, query)
+    if (permissions.reads(name)) return { origin, reason }
+    return { origin, reason, isVisible: ({ queue, owner }) => permissions.seesOrigin(queue, owner) }
   }
 
   /**
@@ -231,7 +231,7 @@ export class Queries implements QueryHandler {
   #reading(query: Query, session: ClientSession, outcome?: JobOutcome): (() => Promise<unknown>) | undefined {
     const { user } = session
     const { what, name = '', max = 1, message, place } = query
-    const checked = (read: (rights: QueryPermissions) => Promise<unknown>) => async () =>
+    const checked = (read: (permissions: QueryPermissions) => Promise<unknown>) => async () =>
       await read(this.#permissionsFor(session, query))
     switch (what) {
       case 'peek':
@@ -272,14 +272,14 @@ export class Queries implements QueryHandler {
       case 'jobs':
         return checked(() => this.#jobReads.read(query, outcome))
       case 'queuePage':
-        return checked((rights) => this.#listings.queuePage(query, (queue) => rights.seesQueue(queue)))
+        return checked((permissions) => this.#listings.queuePage(query, (queue) => permissions.seesQueue(queue)))
       case 'connections':
         return () => this.#listings.connections(query)
       case 'find':
         if (message === undefined) return undefined
-        return checked(async (rights) => {
-          const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
-          const seesQueue = (queue: string) => rights.seesQueue(queue)
+        return checked(async (permissions) => {
+          const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => permissions.seesCopy(copy)
+          const seesQueue = (queue: string) => permissions.seesQueue(queue)
           if (query.unread === true) return await findUnread(this.#source, query, seesQueue)
           const found = await findMessage(this.#replica.machine, this.#bodies, message, this.#clock, isVisible)
           return withStreams(this.#replica.machine, found, seesQueue)
@@ -329,28 +329,28 @@ export class Queries implements QueryHandler {
 
   #valueOf(session: ClientSession, query: Query): unknown {
     const { what, name = '', max = 1, exchange, headers } = query
-    const rights = this.#permissionsFor(session, query)
+    const permissions = this.#permissionsFor(session, query)
     const { machine } = this.#replica
     switch (what) {
       case 'queue': {
         const stats = machine.queues.stats(name)
         if (stats === undefined) throw noQueue(name)
-        return rights.stats(stats)
+        return permissions.stats(stats)
       }
       case 'isRouted':
         return machine.routing.isRouted(name)
       case 'deadLetters':
         if (machine.queues.stats(name) === undefined) throw noQueue(name)
-        return rights.deadLetters(name)
+        return permissions.deadLetters(name)
       case 'queues':
-        return listOf(queueRows(machine, rights, query.after), query)
+        return listOf(queueRows(machine, permissions, query.after), query)
       case 'exchange': {
         const exchange = machine.routing.exchange(name)
         if (exchange === undefined) throw noExchange(name)
         return exchange
       }
       case 'exchanges':
-        return listOf(exchangeRows(machine, rights, query.after), query)
+        return listOf(exchangeRows(machine, permissions, query.after), query)
       case 'virtualHosts': {
         if (name === '') return machine.routing.virtualHosts()
         const contents = machine.routing.virtualHostContents(name)
@@ -375,9 +375,9 @@ export class Queries implements QueryHandler {
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
       case 'streams':
-        return machine.streams.allInfo().filter(({ stream }) => rights.seesQueue(stream))
+        return machine.streams.allInfo().filter(({ stream }) => permissions.seesQueue(stream))
       case 'consumerGroups':
-        return listOf(consumerGroupRows(machine, rights, query), query)
+        return listOf(consumerGroupRows(machine, permissions, query), query)
       case 'schedules':
         return listSchedules(machine, session, query, this.#replica.wallNow())
       case 'nextRuns':
@@ -385,7 +385,7 @@ export class Queries implements QueryHandler {
       case 'history':
         return this.#listings.history(name)
       case 'cluster':
-        return rights.status(this.#node.report.status())
+        return permissions.status(this.#node.report.status())
       default:
         throw new MeshError('Protocol', `there is no query '${what as string}'`)
     }
@@ -433,9 +433,9 @@ function listOf(listed: Iterable<Listed>, query: Query): unknown {
   return isPaged(query) ? { rows } : rows
 }
 
-function* queueRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
+function* queueRows(machine: Machine, permissions: QueryPermissions, after = ''): Iterable<Listed> {
   for (const name of machine.queues.names()) {
-    if (name <= after || !rights.seesQueue(name)) continue
+    if (name <= after || !permissions.seesQueue(name)) continue
     const row = machine.queues.stats(name)!
     let bytes = STATS_BYTES_MIN + name.length
     for (const binding of row.bindings) bytes += binding.length
@@ -444,10 +444,10 @@ function* queueRows(machine: Machine, rights: QueryPermissions, after = ''): Ite
   }
 }
 
-function* exchangeRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
+function* exchangeRows(machine: Machine, permissions: QueryPermissions, after = ''): Iterable<Listed> {
   for (const row of machine.routing.exchanges(after)) {
-    if (!rights.seesExchange(row.exchange)) continue
-    const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
+    if (!permissions.seesExchange(row.exchange)) continue
+    const bindings = row.bindings.filter(({ queue }) => queue === undefined || !permissions.isHidden(queue))
     let bytes = STATS_BYTES_MIN + row.exchange.length
     for (const binding of bindings) bytes += ROUTE_BYTES_MIN + lengthOf(binding)
     yield { name: row.exchange, row: { ...row, bindings }, bytes }
@@ -455,9 +455,9 @@ function* exchangeRows(machine: Machine, rights: QueryPermissions, after = ''): 
 }
 
 /** A row has all streams of one group, so that a page ends between two groups. */
-function* consumerGroupRows(machine: Machine, rights: QueryPermissions, { name, after }: Query): Iterable<Listed> {
+function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { name, after }: Query): Iterable<Listed> {
   for (const all of machine.consumerGroups.stats(after, name || undefined)) {
-    const row = all.filter(({ group, stream }) => rights.seesOffsets(group, stream))
+    const row = all.filter(({ group, stream }) => permissions.seesOffsets(group, stream))
     let bytes = 0
     for (const { group, stream, offsets } of row) {
       bytes += STATS_BYTES_MIN + group.length + stream.length + ROUTE_BYTES_MIN * offsets.length

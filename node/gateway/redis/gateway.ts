@@ -68,14 +68,16 @@ export class RedisGateway {
 
   async entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
     const logged = await this.messagesAt(
-      ranges.flatMap(({ place }) => place ?? []),
+      ranges.flatMap(({ logRange }) => logRange ?? []),
       onBytes,
     )
     const all: Entry[][] = []
     let taken = 0
-    for (const { offset, count, id, place, segment } of ranges) {
+    for (const { offset, count, id, logRange, segment } of ranges) {
       if (segment === undefined) {
-        all.push(Array.from({ length: count }, (_, i) => ({ id: id! + BigInt(i), message: place && logged[taken++] })))
+        all.push(
+          Array.from({ length: count }, (_, i) => ({ id: id! + BigInt(i), message: logRange && logged[taken++] })),
+        )
         continue
       }
       const sealed = await this.#sealed.entries(segment as StreamSegment, offset, count)

@@ -36,7 +36,7 @@ export class Pins {
     const live = new LiveMessages()
     const segments = new Set([...this.#segments].flat())
     for (const result of [...this.#results.values()].flat().flatMap(({ results }) => results.flat())) {
-      for (const { index, position, count } of placesOf(result)) live.add(index, position, count)
+      for (const { index, position, count } of logRangesOf(result)) live.add(index, position, count)
       if ('ranges' in result)
         for (const { segment } of result.ranges) if (segment) segments.add(segment as StreamSegment)
     }
@@ -45,9 +45,9 @@ export class Pins {
   }
 }
 
-function placesOf(result: Result): readonly LogRange[] {
-  if ('places' in result) return result.places
-  if ('ranges' in result) return result.ranges.flatMap(({ place }) => place ?? [])
+function logRangesOf(result: Result): readonly LogRange[] {
+  if ('logRanges' in result) return result.logRanges
+  if ('ranges' in result) return result.ranges.flatMap(({ logRange }) => logRange ?? [])
   if ('messages' in result) return result.messages.map(({ index, position }) => ({ index, position, count: 1 }))
-  return 'place' in result && result.place !== undefined ? [result.place] : []
+  return 'logRange' in result && result.logRange !== undefined ? [result.logRange] : []
 }

@@ -23,7 +23,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const { cursor, stream } = group
   const { partition, from, next, missed, published } = backfill
   const count = published?.count ?? 0
-  context.markFeedable(group)
+  context.markBackfillDue(group)
   if (backfill.revision !== cursor.revision || from !== cursor.offsetOf(partition)) return
   if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
   const firstBackfilled = Math.max(next - count, stream.partitions[partition]!.first)

@@ -24,7 +24,7 @@ export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, c
   if (backfill.from !== orderIndex || backfill.next !== orderNumber) return
   const range = state.streamDeadLetters.take(backfill.queue)
   const streams = [waiting.stream]
-  context.effects.push({ type: 'feedable', queue: backfill.queue })
+  context.effects.push({ type: 'backfillDue', queue: backfill.queue })
   const isRefused =
     copy === undefined || new KeyWrites(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
   if (isRefused) keepInDefaultQueue(context, range)

@@ -182,7 +182,7 @@ function holdForStreams(context: ApplyContext, streams: readonly Stream[], range
   const waiting = context.state.streamDeadLetters
   if (waiting.count + range.count * streams.length > limits.queueMessagesMax) return keepInDefaultQueue(context, range)
   for (const stream of streams) {
-    if (waiting.of(stream.id) === undefined) context.effects.push({ type: 'feedable', queue: stream.id })
+    if (waiting.of(stream.id) === undefined) context.effects.push({ type: 'backfillDue', queue: stream.id })
     waiting.add(stream, range)
   }
 }

@@ -62,7 +62,7 @@ export function refillGroups(context: ApplyContext): number {
   const undispatched = state.dirtyQueues.size
   // Groups that got no refill in this entry come first in the next one.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
-  for (const group of seen) if (backfillSizeOf(state, group) > 0) context.markFeedable(group)
+  for (const group of seen) if (backfillSizeOf(state, group) > 0) context.markBackfillDue(group)
   for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
   return state.dirtyQueues.size - undispatched
 }

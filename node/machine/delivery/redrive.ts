@@ -94,7 +94,7 @@ export function continueRedrive(
   }
   redrive.moved += moved
   if (moved > 0) watchRemoval(state, queue)
-  if (awaitsBackfill) context.markFeedable(queue.group!)
+  if (awaitsBackfill) context.markBackfillDue(queue.group!)
   if (isDone || redrive.moved === max) endRedrive(state, redrive)
   else if (awaitsBackfill && (perSecond === 0 || moved === 0)) timers.set(redrive.next, timeMs + BACKFILL_WAIT_MS)
   else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)

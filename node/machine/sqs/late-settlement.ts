@@ -113,7 +113,7 @@ function settleDeadLetter(
     state.streamDeadLetters.withdraw(stream!.id, range)
     // The leader may have proposed to copy this dead letter into the stream, and be waiting for that entry. This effect
     // makes it look at the stream's dead letters again.
-    context.effects.push({ type: 'feedable', queue: stream!.id })
+    context.effects.push({ type: 'backfillDue', queue: stream!.id })
     return undefined
   }
   const { queue, found } = inQueue

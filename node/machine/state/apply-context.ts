@@ -101,7 +101,7 @@ export class ApplyContext {
    */
   retryingGroups: Set<StreamGroup> | undefined
   #dispatchedGroups: Set<StreamGroup> | undefined
-  #feedableGroups: Set<StreamGroup> | undefined
+  #backfillsDue: Set<StreamGroup> | undefined
 
   constructor(state: State, index: number) {
     this.state = state
@@ -145,11 +145,11 @@ export class ApplyContext {
   }
 
   /** Makes the leader check after this entry whether the stream group needs a backfill from segment files. */
-  markFeedable(group: StreamGroup): void {
-    this.#feedableGroups ??= new Set()
-    if (this.#feedableGroups.has(group)) return
-    this.#feedableGroups.add(group)
-    this.effects.push({ type: 'feedable', queue: group.queue.id })
+  markBackfillDue(group: StreamGroup): void {
+    this.#backfillsDue ??= new Set()
+    if (this.#backfillsDue.has(group)) return
+    this.#backfillsDue.add(group)
+    this.effects.push({ type: 'backfillDue', queue: group.queue.id })
   }
 
   /** Wakes the readers of the stream after this entry. */

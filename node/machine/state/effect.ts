@@ -154,7 +154,7 @@ export type Effect =
    * The stream group whose queue has this id may need a backfill, or the leader's last backfill was applied. If the id
    * is that of a stream, dead letters may be waiting to be copied into it.
    */
-  | { readonly type: 'feedable'; readonly queue: number }
+  | { readonly type: 'backfillDue'; readonly queue: number }
   /**
    * A job has ended. `evicted` is the number of older results that were deleted to stay within
    * `limits.resultsBytesMax`.

@@ -14,7 +14,7 @@ import { PartitionView } from '../queries/partitions.ts'
 import { unreadViewOf } from '../queries/queued-messages.ts'
 import { extraCopyBytes } from '../queries/streams/copies.ts'
 import { streamCountsOf } from '../queries/streams/descriptions.ts'
-import { compactedOffsetsAtTime, keysFrom, placeOf, planCompactedRead } from '../queries/streams/keys.ts'
+import { compactedOffsetsAtTime, keysFrom, locationOf, planCompactedRead } from '../queries/streams/keys.ts'
 import { identityOf, metadataOf, planRead, streamInfoOf } from '../queries/streams/streams.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { StreamTotals } from '../stream/totals.ts'
@@ -25,7 +25,7 @@ export class StreamsView extends View {
   readonly counts = this.#byName(streamCountsOf)
   readonly metadata = this.#byName(metadataOf)
   readonly lastOffsetOf = this.#byName(lastOffsetOf)
-  readonly placeOf = this.#byName(placeOf)
+  readonly locationOf = this.#byName(locationOf)
   /** Whether readers pass over this message of the stream's first partition, since it is deleted or aborted. */
   readonly isSkipped = this.#byName((stream, offset: number) => stream.partitions[0]!.isSkipped(offset))
   /** A live view of one partition. */

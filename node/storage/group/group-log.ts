@@ -295,8 +295,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
-      const place = this.held.retainedLocation(index)
-      if (place !== undefined) placement.add(index, place.sequence, place.offset, place.bodyBytes)
+      const location = this.held.retainedLocation(index)
+      if (location !== undefined) placement.add(index, location.sequence, location.offset, location.bodyBytes)
     }
     return this.#readPlaced(placement)
   }
@@ -447,8 +447,8 @@ export class GroupLog implements LogStorage, PlacementSink {
    * Handles an entry that fails its checksum. A log entry above the checkpoint throws, because the cluster may depend
    * on this node's copy. Any other entry is only marked as damaged, because other nodes have it too.
    */
-  readonly #onCorrupt = (index: LogIndex, place: RecordLocation, error: DamagedLogError): void => {
-    if (index > this.#checkpoint && this.held.isOfLog(index, place)) throw error
-    if (this.held.markDamaged(index, place) && !this.held.has(index)) this.onDamaged?.(index)
+  readonly #onCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError): void => {
+    if (index > this.#checkpoint && this.held.isOfLog(index, location)) throw error
+    if (this.held.markDamaged(index, location) && !this.held.has(index)) this.onDamaged?.(index)
   }
 }

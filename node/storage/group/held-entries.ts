@@ -89,11 +89,11 @@ export class HeldEntries {
    * Marks the record at this location as unreadable. A copy that was repaired since is stored elsewhere. Returns
    * whether the damage is new.
    */
-  markDamaged(index: LogIndex, place: RecordLocation): boolean {
-    const retained = this.#retained.placeOf(index)
+  markDamaged(index: LogIndex, location: RecordLocation): boolean {
+    const retained = this.#retained.locationOf(index)
     const isRetained =
-      retained?.sequence === place.sequence && retained.offset === place.offset && !this.#isRetainedDamaged(index)
-    const isOfLog = this.isOfLog(index, place) && !this.isDamaged(index)
+      retained?.sequence === location.sequence && retained.offset === location.offset && !this.#isRetainedDamaged(index)
+    const isOfLog = this.isOfLog(index, location) && !this.isDamaged(index)
     if (isRetained) this.#damagedRetained.add(index)
     if (isOfLog) this.#damaged.add(index)
     return isRetained || isOfLog
@@ -220,9 +220,9 @@ export class HeldEntries {
   #damagedUse(): Map<number, number> {
     const damaged = new Map<number, number>()
     for (const index of this.#damagedRetained) {
-      const place = this.#retained.placeOf(index)
-      if (place === undefined) continue
-      const { sequence, bodyBytes } = place
+      const location = this.#retained.locationOf(index)
+      if (location === undefined) continue
+      const { sequence, bodyBytes } = location
       damaged.set(sequence, (damaged.get(sequence) ?? 0) + RECORD_HEADER_BYTES + bodyBytes)
     }
     return damaged
@@ -256,7 +256,7 @@ export class HeldEntries {
 
   /** The place of the retained entry, if it can be read there. */
   retainedLocation(index: LogIndex): RetainedLocation | undefined {
-    return this.#isRetainedDamaged(index) ? undefined : this.#retained.placeOf(index)
+    return this.#isRetainedDamaged(index) ? undefined : this.#retained.locationOf(index)
   }
 
   /** Retains the log's undamaged entries up to `last`. Returns those that were retained already. */

@@ -81,7 +81,7 @@ export class RetainedChunk {
     return row < this.count && this.indexAt(row) === index ? row : -1
   }
 
-  placeAt(row: number): RetainedLocation {
+  locationAt(row: number): RetainedLocation {
     return {
       sequence: this.sequences[row] as number,
       offset: this.offsets[row] as number,
@@ -97,7 +97,7 @@ export class RetainedChunk {
   }
 
   /** Inserts a row. The chunk must have capacity. */
-  insert(row: number, index: LogIndex, place: RetainedLocation): void {
+  insert(row: number, index: LogIndex, location: RetainedLocation): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
       for (const column of [indexes, this.sequences, this.offsets, this.bodyBytes]) {
@@ -106,7 +106,7 @@ export class RetainedChunk {
     }
     this.count++
     indexes[row] = index
-    this.move(row, place)
+    this.move(row, location)
   }
 
   /** Appends entries of the log. The chunk must have capacity. */

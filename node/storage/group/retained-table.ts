@@ -38,9 +38,9 @@ export class RetainedTable {
   }
 
   /** The place of the entry, if it is retained. */
-  placeOf(index: LogIndex): RetainedLocation | undefined {
+  locationOf(index: LogIndex): RetainedLocation | undefined {
     const chunk = this.#find(index)
-    return chunk?.placeAt(chunk.rowOf(index))
+    return chunk?.locationAt(chunk.rowOf(index))
   }
 
   /** Adds the entry, or records its new location. `offset`: of its record's header. */

@@ -91,13 +91,13 @@ function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
  * entry.
  */
 export function placeBatch(batch: Batch, segment: number, offset: number): void {
-  let place = offset + BATCH_HEADER_BYTES
+  let location = offset + BATCH_HEADER_BYTES
   for (const { append, from, to } of batch.parts) {
     const { state, sink, head, isRetained } = append
     for (let record = from; record < to; record++) {
       if (head !== undefined && record === 0) state.applyRecord(head)
-      else sink?.onPlaced(entryOf(append, record), segment, place)
-      place += RECORD_HEADER_BYTES + bodyOf(append, record).length
+      else sink?.onPlaced(entryOf(append, record), segment, location)
+      location += RECORD_HEADER_BYTES + bodyOf(append, record).length
     }
     const endsWithEntry = to > from && !(head !== undefined && to === 1)
     if (endsWithEntry && isRetained) state.isWritten = true
@@ -181,20 +181,20 @@ export class BatchBuilder {
     this.#arenaUsed = 0
     this.#reserve(BATCH_HEADER_BYTES)
     encodeBatchHeader(this.#arena, header, placeSeed(seed, offset))
-    let place = offset + BATCH_HEADER_BYTES
+    let location = offset + BATCH_HEADER_BYTES
     let runAt = 0
     for (const { append, from, to } of batch.parts) {
       for (let record = from; record < to; record++) {
         const body = bodyOf(append, record)
         const copied = body.length <= COPIED_BODY_BYTES_MAX
         const headerAt = this.#reserve(RECORD_HEADER_BYTES + (copied ? body.length : 0))
-        this.#encodeHeader(append, record, body, headerAt, placeSeed(seed, place))
+        this.#encodeHeader(append, record, body, headerAt, placeSeed(seed, location))
         if (copied) this.#arena.set(body, headerAt + RECORD_HEADER_BYTES)
         else {
           buffers.push(this.#arena.subarray(runAt, this.#arenaUsed), body)
           runAt = this.#arenaUsed
         }
-        place += RECORD_HEADER_BYTES + body.length
+        location += RECORD_HEADER_BYTES + body.length
       }
     }
     if (runAt < this.#arenaUsed) buffers.push(this.#arena.subarray(runAt, this.#arenaUsed))

@@ -28,7 +28,7 @@ const SPAN_BYTES_MAX = 4 * 1024 * 1024
 const OPEN_FILES_MAX = 8
 
 /** Called for an entry that is damaged at the location where it was read. */
-export type OnCorrupt = (index: LogIndex, place: RecordLocation, error: DamagedLogError) => void
+export type OnCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError) => void
 
 /**
  * One disk read: a byte range of a segment that covers the requested records number `from` to `to` (exclusive), and the

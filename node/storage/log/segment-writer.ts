@@ -112,7 +112,7 @@ export class SegmentWriter {
    * Finds the location for a batch of this size. Moves on to the next segment when the batch does not fit into this
    * one. `openingBytes`: by how much a segment's first batch is larger.
    */
-  async location(batchBytes: number, openingBytes: number): Promise<BatchLocation> {
+  async place(batchBytes: number, openingBytes: number): Promise<BatchLocation> {
     const fits = () => {
       const bytes = this.#isFirst ? batchBytes + openingBytes : batchBytes
       return this.#end.offset + bytes <= this.#end.segmentBytes

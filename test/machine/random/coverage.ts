@@ -154,7 +154,7 @@ const EFFECTS = [
     'userChanged',
     'streamChanged',
     'seal',
-    'feedable',
+    'backfillDue',
     'resultStored',
     'consumerGroupChanged',
   ],

@@ -53,7 +53,7 @@ export class RedisModel {
     const key = this.keys.get(name)
     switch (operation.type) {
       case 'describe':
-        if (key?.kind === 'value') return { kind: 'value', place: [key.message], ttlMs: key.untilMs - this.#nowMs }
+        if (key?.kind === 'value') return { kind: 'value', logRange: [key.message], ttlMs: key.untilMs - this.#nowMs }
         return {
           kind: key?.kind ?? 'none',
           length: (key?.kind === 'list' ? key.messages : key?.entries)?.length ?? 0,
@@ -112,13 +112,13 @@ export class RedisModel {
   #pop({ name: first, others = [], end, max, to }: Operation<'pop'>): Expected {
     const name = [first, ...others].find((each) => this.keys.has(each))
     const list = this.keys.get(name!)
-    if (list === undefined) return { name: undefined, places: [] }
+    if (list === undefined) return { name: undefined, logRanges: [] }
     if (list.kind !== 'list' || (to && max > 0 && (this.keys.get(to.name) ?? list).kind !== 'list')) return 'wrongKind'
     const { messages } = list
-    const places =
+    const logRanges =
       end === 'left' ? messages.splice(0, max) : messages.splice(Math.max(0, messages.length - max)).reverse()
-    if (to && max > 0) this.#push(to.name, to.end, places)
-    return { name, places }
+    if (to && max > 0) this.#push(to.name, to.end, logRanges)
+    return { name, logRanges }
   }
 
   #onStream(operation: Operation, stream: Stream, messages: string[]): Expected {

@@ -31,11 +31,11 @@ function textsOf({ index, position, count = 1 }: Omit<LogRange, 'count'> & { cou
 /** The result in the terms of the model. */
 function plain(result: Result, operation: Operation, client: RandomRedisClient, seen: Set<string>): Expected {
   if ('failure' in result) return result.failure
-  const entriesOf = ({ offset, count, id, place, segment }: EntryRange) => {
+  const entriesOf = ({ offset, count, id, logRange, segment }: EntryRange) => {
     const entries = Array.from({ length: count }, (_, i) => {
       const stream = segment && Number((segment as StreamSegment).name.split('-')[0])
       const run = client.sealed.get(stream!)?.findLast((each) => each.offset <= offset + i)
-      const message = run ? `${run.index} ${run.position + offset + i - run.offset}` : place && textsOf(place)[i]
+      const message = run ? `${run.index} ${run.position + offset + i - run.offset}` : logRange && textsOf(logRange)[i]
       if (run !== undefined) seen.add(`${operation.type} from a segment`)
       return { id: id === undefined ? idAt(run!, offset + i) : id + BigInt(i), ...(message && { message }) }
     })
@@ -44,9 +44,9 @@ function plain(result: Result, operation: Operation, client: RandomRedisClient, 
   return {
     ...result,
     ...('ranges' in result && { ranges: result.ranges.flatMap(entriesOf) }),
-    ...('places' in result && { places: result.places.flatMap(textsOf) }),
+    ...('logRanges' in result && { logRanges: result.logRanges.flatMap(textsOf) }),
     ...('messages' in result && { messages: result.messages.flatMap(textsOf) }),
-    ...('place' in result && result.place && { place: textsOf(result.place) }),
+    ...('logRange' in result && result.logRange && { logRange: textsOf(result.logRange) }),
   }
 }
 
@@ -114,7 +114,8 @@ class Moves {
 
   record(result: Result): void {
     if ('messages' in result) for (const handle of result.messages) this.#listedAfter.set(handle, this.#count)
-    if ('places' in result) for (const text of result.places.flatMap(textsOf)) this.#lastMove.set(text, ++this.#count)
+    if ('logRanges' in result)
+      for (const text of result.logRanges.flatMap(textsOf)) this.#lastMove.set(text, ++this.#count)
   }
 
   /** Gives a removal the handles of the messages that the entry `index` has pushed, and drops its stale handles. */

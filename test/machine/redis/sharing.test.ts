@@ -160,7 +160,7 @@ it('A list keeps its direction while a worker has its last job, but not for ever
   const newest = world.entries.length
   const { consumer } = client.receive(name)
   client.settle(consumer, 1, 1, 'accepted')
-  expect(run(move)).toMatchObject([{ places: [{ index: newest }] }])
+  expect(run(move)).toMatchObject([{ logRanges: [{ index: newest }] }])
   world.advance(900_000)
   expect(exists()).toBe(false)
 })
@@ -237,7 +237,7 @@ describe('A blocked pop', () => {
     run({ ...pop, waitMs: 60_000 })
     send(name, { ttlMs }, { ttlMs })
     world.advance(500)
-    expect(run({ ...pop, max: 2 })).toMatchObject([{ places: [{ position: 0, count: 1 }] }])
+    expect(run({ ...pop, max: 2 })).toMatchObject([{ logRanges: [{ position: 0, count: 1 }] }])
     world.advance(1)
     expect(ready(name, DEAD_LETTERS)).toEqual([0, 1])
   })
@@ -274,7 +274,7 @@ it('A long list can be emptied from its back, also of the messages that were pus
     unknown,
     { messages: { index: number; position: number }[] },
   ]
-  const popped = [1, 2, 3].flatMap(() => (run({ ...pop, end: 'left', max: 400 }) as [{ places: [] }])[0].places)
+  const popped = [1, 2, 3].flatMap(() => (run({ ...pop, end: 'left', max: 400 }) as [{ logRanges: [] }])[0].logRanges)
   expect(popped).toHaveLength(1200)
   expect(popped).toEqual(messages.map(({ index, position }) => ({ index, position, count: 1 })))
 })

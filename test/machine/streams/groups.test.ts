@@ -132,8 +132,8 @@ describe('a feed', () => {
 
   it('without messages moves the cursor, and wakes the leader for the next one', () => {
     const { world, client, id, nextFeed, stats } = sealedScene()
-    expect(client.consume('s.g').effects).toContainEqual({ type: 'feedable', queue: id })
-    expect(world.apply({ ...nextFeed(4)!, fed: undefined })).toEqual([{ type: 'feedable', queue: id }])
+    expect(client.consume('s.g').effects).toContainEqual({ type: 'backfillDue', queue: id })
+    expect(world.apply({ ...nextFeed(4)!, fed: undefined })).toEqual([{ type: 'backfillDue', queue: id }])
     expect(stats()).toMatchObject({ ready: 7, group: { unread: [7], offsets: [4], missed: 0 } })
   })
 
@@ -220,7 +220,7 @@ describe('a feed', () => {
     expect([takenOf(stats()), nextFeed()]).toEqual([0, undefined])
     const other = client.receive('s.g', 1, 0)
     expect(receivedOf(other.effects)).toEqual([[other.consumer, 0]])
-    expect(client.settle(consumer, 1, 1)).toContainEqual({ type: 'feedable', queue: id })
+    expect(client.settle(consumer, 1, 1)).toContainEqual({ type: 'backfillDue', queue: id })
   })
 
   it('runs ahead of the consumers only so far', () => {

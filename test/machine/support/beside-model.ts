@@ -23,7 +23,7 @@ import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { compareBindings } from './bindings.ts'
 import { compareConsumerGroups } from './consumer-groups.ts'
 import { encodeFrameFor, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
-import { compareFeedable, compareGroups, followUnmatched } from './groups.ts'
+import { compareBackfillsDue, compareGroups, followUnmatched } from './groups.ts'
 import { compareListings, handleIn } from './listings.ts'
 import { compareResults } from './results.ts'
 import { compareStreams, followRetention, followSeal } from './streams.ts'
@@ -235,7 +235,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
   for (const effect of effects) if (effect.type === 'seal') followSeal(model, effect)
   followRetention(machine, model)
   const apart = [
-    'feedable',
+    'backfillDue',
     'consumerGroupChanged',
     'resultStored',
     'streamChanged',
@@ -253,7 +253,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
   expectEqual(others, model.expected)
   const cursorOf: CursorOf = ({ queue }, partition) => machine.streamGroups.cursorOf(queue.id, partition)?.offset ?? 0
   expectEqual(model.acceptDeliveries(deliveries, cursorOf), [])
-  compareFeedable(model, effects)
+  compareBackfillsDue(model, effects)
   compareConsumerGroups(machine, model, effects)
   expectEqual(
     received.sort((a, b) => a.consumer - b.consumer),

@@ -19,8 +19,8 @@ import { nextToMove } from '../model/settlement.ts'
 import type { ModelState } from '../model/state.ts'
 
 /** Expects that the leader is woken by each feed and for each group that begins to starve, and else only with a cause. */
-export function compareFeedable(model: ModelState, effects: readonly Effect[]): void {
-  const woken = effects.flatMap((effect) => (effect.type === 'feedable' ? [effect.queue] : []))
+export function compareBackfillsDue(model: ModelState, effects: readonly Effect[]): void {
+  const woken = effects.flatMap((effect) => (effect.type === 'backfillDue' ? [effect.queue] : []))
   const [allowed, required] = [[...model.fedGroups], [...model.fedGroups]]
   for (const group of groupsOf(model)) {
     const isDue = needsFeed(model, group)

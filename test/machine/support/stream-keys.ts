@@ -15,7 +15,7 @@ export function compareKeys(machine: Machine, stream: ModelStream): void {
     if (key !== undefined) expectEqual(machine.streams.lastOffsetOf(name, key), lasts.get(key)?.offset)
   }
   for (let offset = Math.max(first, sealed); stream.maxBytes === 0 && offset < keys.length; offset++) {
-    const run = machine.streams.placeOf(name, offset)!
+    const run = machine.streams.locationOf(name, offset)!
     if (!('envelope' in run) || keys[offset] === undefined) continue
     const previous = offset > run.offset ? offset - 1 : (run.previous ?? -1)
     // A link to a message that is gone may be there or not.

@@ -12,7 +12,7 @@ import { convertMessage } from '../../shared/body.ts'
 import { readProperties, writeProperties } from '../codec/properties.ts'
 import type { Content, Properties } from '../codec/types.ts'
 import { headersOf, tableOf } from './headers.ts'
-import { withDeaths } from './x-death.ts'
+import { withDeadLetterRecords } from './x-death.ts'
 
 /** The fields of a `RawDelivery` that the conversion reads. */
 export interface Delivered {
@@ -65,7 +65,7 @@ export function contentOf(host: Namespace, delivered: Delivered): Content {
   const content = protocolPartsOf(PROTOCOL, message) ?? converted(host, delivered)
   return deaths === undefined
     ? content
-    : { ...content, properties: withDeaths(host, content.properties, deaths, topic) }
+    : { ...content, properties: withDeadLetterRecords(host, content.properties, deaths, topic) }
 }
 
 /** Converts a message from the SDK. Strings that are too long for AMQP are omitted. */

@@ -17,7 +17,7 @@ const reasons: Readonly<Record<DeathReason, string>> = {
  * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the
  * message does not expire again if it is republished. `topic` is the current routing key.
  */
-export function withDeaths(
+export function withDeadLetterRecords(
   host: Namespace,
   properties: Uint8Array,
   deaths: readonly DeadLetterNotice[],

@@ -1,7 +1,7 @@
 /** Reads the pages of a stream for one consumer. */
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { CursorPage } from '../../../../wire/frames/partition-page.ts'
-import { allDeaths } from '../../../../wire/message/dead-letter-history.ts'
+import { allDeadLetterRecords } from '../../../../wire/message/dead-letter-history.ts'
 import {
   endsOf,
   type OffsetRange,
@@ -125,7 +125,7 @@ export class StreamReader {
       bytes.set(row.message, end)
       end += row.message.length
       const message = bytes.subarray(end - row.message.length, end)
-      return { ...row, message, deaths: allDeaths(message, row.deaths) }
+      return { ...row, message, deaths: allDeadLetterRecords(message, row.deaths) }
     })
     const offsets = [...page.offsets]
     const messages: StreamMessage[] = []

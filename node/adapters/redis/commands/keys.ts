@@ -34,8 +34,8 @@ function exists({ kind, length }: KeyDescription): boolean {
 }
 
 async function typeOf(reads: Reads, key: KeyDescription): Promise<string> {
-  if (key.place === undefined) return exists(key) ? key.kind : 'none'
-  const [message] = await reads.messages([key.place])
+  if (key.logRange === undefined) return exists(key) ? key.kind : 'none'
+  const [message] = await reads.messages([key.logRange])
   return hashOf(message!) === undefined ? 'string' : 'hash'
 }
 

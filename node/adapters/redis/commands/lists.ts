@@ -43,9 +43,9 @@ function push(end: ListEnd): PlannedCommand {
 function planPop(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
-    const { name, places } = succeeded(result())
+    const { name, logRanges } = succeeded(result())
     // The elements have already left their list, so the limit on the size of replies must not fail this one.
-    return { name, values: (await plan.reads.messages(places, { bytes: 0, add() {} })).map(stringOf) }
+    return { name, values: (await plan.reads.messages(logRanges, { bytes: 0, add() {} })).map(stringOf) }
   }
 }
 

@@ -89,13 +89,13 @@ export class Reads {
   }
 
   /** Loads the content that the key had when it was described. */
-  async current({ kind, length, place }: KeyDescription, size?: ReplySize): Promise<Current> {
-    if (place !== undefined) return { is: 'value', message: (await this.messages([place], size))[0]! }
+  async current({ kind, length, logRange }: KeyDescription, size?: ReplySize): Promise<Current> {
+    if (logRange !== undefined) return { is: 'value', message: (await this.messages([logRange], size))[0]! }
     return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }
   }
 
-  messages(places: readonly LogRange[], size = new ReplySize()): Promise<Uint8Array[]> {
-    return this.#host.redis.messagesAt(places, size.add)
+  messages(logRanges: readonly LogRange[], size = new ReplySize()): Promise<Uint8Array[]> {
+    return this.#host.redis.messagesAt(logRanges, size.add)
   }
 
   entries(ranges: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {

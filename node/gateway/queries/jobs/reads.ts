@@ -62,11 +62,11 @@ export class JobReads {
     throw new MeshError('Precondition', `the queue '${name}' keeps no results: declare it with the setting results`)
   }
 
-  async #withValue({ value: place, ...job }: StoredJob): Promise<JobRow> {
-    if (typeof place !== 'object') return place === undefined ? job : { ...job, omitted: place }
-    const entry = await this.#bodies.entryAt(place.index)
-    const reports = entry && this.#reportsOf(entry, positionFrame(place.position))
-    const value = reports?.get(positionMessage(place.position) - REPORTS_AT)?.value
+  async #withValue({ value: location, ...job }: StoredJob): Promise<JobRow> {
+    if (typeof location !== 'object') return location === undefined ? job : { ...job, omitted: location }
+    const entry = await this.#bodies.entryAt(location.index)
+    const reports = entry && this.#reportsOf(entry, positionFrame(location.position))
+    const value = reports?.get(positionMessage(location.position) - REPORTS_AT)?.value
     // The value is copied, because a view would keep the whole log entry in memory.
     return value === undefined ? { ...job, omitted: 'unreadable' } : { ...job, value: new Uint8Array(value) }
   }

@@ -11,12 +11,12 @@ import { locateMessages } from '../locate.ts'
 import type { MessageSource } from '../message-source.ts'
 
 /** The number of jobs that one scan of a queue looks for. */
-const PLACES_PER_SCAN = 1_000
+const LOCATIONS_PER_SCAN = 1_000
 
 export interface SoughtJob {
   readonly id: JobId
   /** Where the job was seen last. */
-  place: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
+  location: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
   /** True once nobody needs to know where the job is. */
   readonly isOver: boolean
 }
@@ -27,10 +27,10 @@ export async function* searchJobs(
   queue: string,
   jobs: readonly SoughtJob[],
 ): AsyncGenerator<undefined> {
-  for (const name of new Set(jobs.flatMap(({ place }) => place?.queue ?? []))) {
-    const placed = jobs.filter(({ place }) => place?.queue === name)
-    for (let at = 0; at < placed.length; at += PLACES_PER_SCAN) {
-      await verifyPlaces(source, name, placed.slice(at, at + PLACES_PER_SCAN))
+  for (const name of new Set(jobs.flatMap(({ location }) => location?.queue ?? []))) {
+    const placed = jobs.filter(({ location }) => location?.queue === name)
+    for (let at = 0; at < placed.length; at += LOCATIONS_PER_SCAN) {
+      await verifyLocations(source, name, placed.slice(at, at + LOCATIONS_PER_SCAN))
       yield
     }
   }
@@ -39,17 +39,17 @@ export async function* searchJobs(
   for (const name of finding ? await runInSlices(source.clock, finding) : []) yield* searchQueue(source, name, jobs)
 }
 
-function isSought({ place, isOver }: SoughtJob): boolean {
-  return place === undefined && !isOver
+function isSought({ location, isOver }: SoughtJob): boolean {
+  return location === undefined && !isOver
 }
 
-async function verifyPlaces(
+async function verifyLocations(
   { machine, clock }: MessageSource,
   queue: string,
   jobs: readonly SoughtJob[],
 ): Promise<void> {
   const positions = new Map<number, number[]>()
-  for (const { index, position } of jobs.map(({ place }) => place!.handle)) {
+  for (const { index, position } of jobs.map(({ location }) => location!.handle)) {
     if (!positions.has(index)) positions.set(index, [])
     positions.get(index)!.push(position)
   }
@@ -58,12 +58,12 @@ async function verifyPlaces(
   const present = new Set(locating && (await runInSlices(clock, locating)).map(({ handle }) => keyOf(handle)))
   const view = machine.streamGroups.unread('group', queue)
   for (const job of jobs) {
-    const { topic, handle } = job.place!
+    const { topic, handle } = job.location!
     const { unread } = handle
     const isThere = unread
       ? view?.copiesAt(unread, topic)[0]?.handle.queue === unread.queue
       : present.has(keyOf(handle))
-    if (!isThere) job.place = undefined
+    if (!isThere) job.location = undefined
   }
 }
 
@@ -84,7 +84,7 @@ async function* searchQueue(
       for (let after: string | undefined; batch.some(isSought); ) {
         const page = await locateMessages(source, after === undefined ? query : { ...query, after }, {})
         for (const row of page?.messages ?? [])
-          byId.get(jobKey(row))!.place = { queue: name, topic: row.topic, handle: row.handle }
+          byId.get(jobKey(row))!.location = { queue: name, topic: row.topic, handle: row.handle }
         yield
         after = page?.next
         if (after === undefined) break

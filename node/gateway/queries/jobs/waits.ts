@@ -126,7 +126,7 @@ export class JobWaits {
       polls: new Set(),
       outcome: undefined,
       isOver: false,
-      place: undefined,
+      location: undefined,
       misses: 0,
       sweptIndex: 0,
     }
@@ -157,8 +157,8 @@ export class JobWaits {
     this.#cancelTick = this.#watches.size === 0 ? undefined : clock.setTimer(SWEEP_MS, () => this.#tick())
     const due = new Map<string, Watch[]>()
     for (const watch of this.#watches.values()) {
-      const { queue, polls, place, sweptIndex, sinceMs } = watch
-      const isUnchanged = place !== undefined && sweptIndex === machine.appliedIndex
+      const { queue, polls, location, sweptIndex, sinceMs } = watch
+      const isUnchanged = location !== undefined && sweptIndex === machine.appliedIndex
       if (polls.size === 0 || isUnchanged || nowMs - sinceMs < SWEEP_MS || this.#sweeps.has(queue)) continue
       if (!due.has(queue)) due.set(queue, [])
       due.get(queue)!.push(watch)
@@ -195,10 +195,10 @@ export class JobWaits {
       // A page or an entry could not be read. That proves nothing, and the next sweep tries again.
       return
     }
-    const isConclusive = watches.some(({ place }) => place === undefined) && !this.#isMissingMessages()
+    const isConclusive = watches.some(({ location }) => location === undefined) && !this.#isMissingMessages()
     for (const watch of watches.filter(({ isOver }) => !isOver)) {
       watch.sweptIndex = appliedIndex
-      watch.misses = watch.place === undefined && isConclusive ? watch.misses + 1 : 0
+      watch.misses = watch.location === undefined && isConclusive ? watch.misses + 1 : 0
       if (watch.misses >= MISSES_MIN) finish(watch, 'gone')
     }
   }

@@ -11,7 +11,7 @@ const SCAN_ROWS_MAX = 32_768
 const KEYS_MAX = 4_096
 
 /** Returns the range in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
-export function placeOf({ partitions }: Stream, offset: number): StreamRange | StreamSegment | undefined {
+export function locationOf({ partitions }: Stream, offset: number): StreamRange | StreamSegment | undefined {
   const partition = partitions[0]!
   const { first, next, tail } = partition
   if (offset < first || offset >= next) return undefined

@@ -166,8 +166,8 @@ export class Entries {
     if (at >= tail.first) {
       const range = tail.range(tail.numberAt(at))
       const entryRange = (offset: number, count: number) => {
-        const place = { index: range.index, position: range.position + offset - range.offset, count }
-        return { offset, count, id: idAt(range, offset), place }
+        const logRange = { index: range.index, position: range.position + offset - range.offset, count }
+        return { offset, count, id: idAt(range, offset), logRange }
       }
       return {
         ...within(range.offset, range.count),

@@ -158,13 +158,13 @@ function describeKind(
 ): KeyDescription {
   if (kind === 'value') {
     const { offset, index, position, expiresMs } = valueAt(state, name)!
-    const place = { index, position, count: 1 }
+    const logRange = { index, position, count: 1 }
     return {
       kind,
       version: `value ${storeOf(state)!.id} ${offset}`,
       length: 0,
       ttlMs: Math.max(0, expiresMs - nowMs),
-      place,
+      logRange,
     }
   }
   const ttl = state.rules.expiresAllKeys && { ttlMs: Math.max(0, keyExpiresMs(objectAt(state, name)) - nowMs) }

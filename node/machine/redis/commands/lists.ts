@@ -134,7 +134,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     const isFromBack = queue.pushedAt === end
     if (listLength(queue) > 0 && isFromBack && !rules.usesBothListEnds) return wrongEnd
     if (listLength(queue) > 1 && isFromBack && !queue.backlog.isPlainList) return wrongEnd
-    if (max === 0 && listLength(queue) > 0) return { name, places: [] }
+    if (max === 0 && listLength(queue) > 0) return { name, logRanges: [] }
     if (poppable(state, queue) === 0) continue
     if (!isFromBack && rules.usesBothListEnds)
       Object.assign(keyStateOf(queue), { poppedAt: end, wasPopAMove: to !== undefined })
@@ -145,7 +145,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     if (target === undefined) countAcknowledged(state, ranges)
     else moveTo(scope, queue, target, to!.end, ranges)
     afterPop(scope, queue)
-    return { name, places: ranges.map(({ index, position, count }) => ({ index, position, count })) }
+    return { name, logRanges: ranges.map(({ index, position, count }) => ({ index, position, count })) }
   }
   for (const name of subscribedNames(state, operation)) {
     if (!state.queues.has(name)) queueFor(scope, name, opposite(end))
@@ -157,7 +157,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
   ) {
     blockPop(state, session, names, state.timeMs + waitMs)
   }
-  return { name: undefined, places: [] }
+  return { name: undefined, logRanges: [] }
 }
 
 function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRange[] {
