@@ -42,8 +42,8 @@ export class DryRun {
   }
 
   /**
-   * Makes the copy, and yields after each row. The state may change in between. Like any later change, that may make
-   * the result wrong.
+   * Copies the definitions, and yields after each row. The state may change between two rows. Like any change after the
+   * copy, that may make the result of the dry run wrong.
    */
   static *of(state: State, session: Session): Generator<undefined, DryRun> {
     const run = new DryRun(session)
@@ -58,7 +58,7 @@ export class DryRun {
     const queues = [...state.queues.values()]
     yield* copyQueues(queues, copy, (owner) => (owner === session ? run.#session : stranger))
     yield* copyStreams(state, copy, stranger)
-    // Settings name other queues and streams.
+    // The queues' settings are copied only now, because they may name other queues and streams.
     yield* copySettings(queues, copy)
     yield* copyExchanges(state, copy)
     return run
@@ -109,7 +109,7 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
   }
 }
 
-/** `anybody` has no user, so neither rights nor quotas apply. */
+/** Declares each stream in the copy. The session `anybody` has no user, so neither permissions nor quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
   for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind } of [...state.streams.values()]) {
     const context = new ApplyContext(copy, ++copy.appliedIndex)
@@ -122,7 +122,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
       compacted: kind === 'compacted',
     })
     const stream = Object.assign(copy.streams.get(name)!, { creator })
-    // A stream that has had messages cannot get keys.
+    // A stream that has had messages cannot start to track keys. Use up one offset, so that the copy rejects that too.
     if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()
     if (maxKeys > 0) keepKeys(stream, maxKeys, maxBytes)
     copy.users.queues.add(creator, 1)

@@ -154,8 +154,9 @@ export class Machine {
   }
 
   /**
-   * The machine time at which an `advance` is due; undefined: none. While earlier entries have left work, it is the
-   * current time. So a leader that proposes `advance` until the result is in the future completes all work.
+   * The machine time at which the leader must propose the command `advance`, which runs timers and deferred work.
+   * Undefined if nothing is pending. While earlier entries have left work, it is the current time. So a leader that
+   * proposes `advance` until the result is in the future completes all work.
    */
   nextTimerMs(): number | undefined {
     const { work, dirtyQueues, timers, waits, timeMs } = this.#state
@@ -164,7 +165,10 @@ export class Machine {
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }
 
-  /** The wall-clock time at which an `advance` is due for scheduled messages; undefined: there are none. */
+  /**
+   * The wall-clock time at which the leader must propose the command `advance` to enqueue scheduled messages. Undefined
+   * if there are none.
+   */
   nextScheduleMs(): number | undefined {
     return this.#state.clockTimers.first?.atMs
   }

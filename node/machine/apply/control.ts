@@ -44,7 +44,8 @@ export function applyControl(
     return
   }
   session.lastSequence = sequence
-  // Earlier frames of this entry must have taken full effect before the command.
+  // Before the command runs, apply length limits and TTLs of 0 to the messages that earlier frames of this entry have
+  // enqueued.
   settleArrivals(context)
   const command = commandOf(context, fields.type)
   const report = auditOf(context, session, to, fields)

@@ -1,7 +1,8 @@
 /**
- * Applies fire frames (entry/fire-frame.ts). A frame publishes its message and moves the due time in one step, and only
- * if the schedule is still as the leader saw it. So a run happens once, however many leaders propose it. A frame that
- * cannot take effect now is ignored, and the leader proposes the run again.
+ * Applies fire frames (entry/fire-frame.ts), with which the leader runs a schedule that is due. A frame publishes the
+ * schedule's message and sets its next due time in one step, and only if the schedule is still as the leader saw it. So
+ * a run happens once, however many leaders propose it. A frame that cannot take effect now is ignored, and the leader
+ * proposes the run again.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { capacityOn, store } from '../delivery/admit.ts'

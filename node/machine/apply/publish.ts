@@ -233,7 +233,8 @@ function publishRange(
   const { queues, target } = routed
   const recipients = countOf(routed)
   const invalid = rejectionOf(state, routed, topic, attributes)
-  // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
+  // If a queue has a length limit, each message is checked separately, since the queue may reject one and accept the
+  // next. Delayed messages need no such check, because they are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
   const hasKeys = invalid === undefined && keepsKeys(routed)
   const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
@@ -290,8 +291,9 @@ function publishRange(
 }
 
 /**
- * The fast path: stores messages until one needs special handling, which is usually the whole range. Returns the number
- * of the first remaining message. A frame has thousands, so work that is the same for all of them is done once.
+ * The fast path: stores the messages of a range, and stops early only at one that needs special handling, such as a
+ * duplicate. Returns the number of the first remaining message. A frame may have thousands of messages, so work that is
+ * the same for all of them is done once.
  */
 function publishFast(
   context: ApplyContext,

@@ -45,7 +45,8 @@ export function applySettle(
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
     const read = readSettleItem(view, at, i)
-    // Drop an error number that is too high, since it would refer to a job report or into another frame.
+    // An item names its error text by a number within the frame. Ignore a number that is too high, since it would refer
+    // to a job report or into another frame.
     const item = hasResults && read.error >= REPORTS_AT ? { ...read, error: 0 } : read
     const consumer = session.consumers.get(item.consumer)
     if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
@@ -77,7 +78,8 @@ export function applySettle(
 function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
   if (row >= open.endRow || !open.isOpen(row)) return 0
-  // A checkpoint does not keep the rows of settled deliveries, so the row may belong to a later delivery.
+  // The row that was found may belong to a later delivery than the one named, because a checkpoint does not keep the
+  // rows of settled deliveries.
   return rules.timesNamedDelivery && open.deliveryAt(row) !== firstDelivery ? 0 : open.startAt(row)
 }
 

@@ -73,7 +73,7 @@ const rules: TimerRules = {
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {
     const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
-    // A queue that gets the dead letters of others stays.
+    // A queue that other queues name for their dead letters is not deleted, even if it is idle.
     const isUnused = mustBeIdle ? isIdleList(state, queue) : !isWanted(state, queue)
     if (isUnused && state.blockedPops.countOn(queue.name) === 0) deleteQueue(state, queue)
     else if (state.rules.suspendsDeadLetterQueueExpiry) state.timers.stop(queue.idleExpiry)

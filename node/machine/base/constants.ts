@@ -137,9 +137,9 @@ export const DEAD_LETTER_COPIES_MAX = 256
 export const REDRIVES_MAX = 100
 
 /**
- * A command on a single message names the place in which the message was last seen. If the message has left that place,
- * the queue's in-flight messages and those that wait for a retry are scanned, provided that there are at most this
- * many.
+ * A command on a single message names the location at which the message was last seen. If the message has left that
+ * location, the queue's in-flight messages and those that wait for a retry are scanned, provided that there are at most
+ * this many.
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
@@ -194,7 +194,7 @@ export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
  */
 export const SMALL_SEGMENTS_MAX = 50_000
 
-/** Limits of the messages that a stream group has read from its stream and that are not in flight. */
+/** The most messages, and bytes, that a stream group may hold in its queue, not counting those in flight. */
 export const GROUP_MESSAGES_MAX = 100_000
 export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 
@@ -267,7 +267,10 @@ export const SEEK_IN_FLIGHT_MAX = 16_384
 export const REPLACED_KEPT_MS = 5 * 60_000
 export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
 
-/** A store keeps this many tombstones beyond its limits of keys, so that watchers see deletions when it is full. */
+/**
+ * A key-value store keeps this many tombstones beyond its limits on keys, so that watchers see deletions even when the
+ * store is full.
+ */
 export const TOMBSTONES_EXTRA = 256
 
 /**

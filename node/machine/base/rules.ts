@@ -43,7 +43,10 @@ const firstVersions = {
   releasesDedupIds: 5,
   /** The audit log also has removed bindings and exchanges, rejected settings, and every missing permission. */
   auditsRemovals: 5,
-  /** The audit log and the counters cover pipelines and detached deliveries, and consumer groups count missed messages. */
+  /**
+   * The audit log and the metrics also cover Redis pipelines, SQS receives and resets of Kafka offsets. Kafka groups
+   * and Redis groups count the messages that were removed before they read them.
+   */
   reportsAllProtocols: 6,
   /** Consumers have options such as a priority and a channel, and a session may have more of them. */
   hasConsumerOptions: 4,
@@ -193,11 +196,14 @@ const firstVersions = {
    * entry may evict the result from the state.
    */
   announcesResults: 6,
-  /** `removeMessages` may name messages that a group has not taken from its stream yet. */
+  /** `removeMessages` may name messages that a stream group has not read from its stream yet. */
   removesUnreadMessages: 6,
-  /** A move from a group may include the messages that the group has not taken from its stream yet. */
+  /** A move from a stream group may include the messages that the group has not read from its stream yet. */
   movesUnreadMessages: 6,
-  /** The backlog and the missed messages of a group leave out those that its `match` is known to exclude. */
+  /**
+   * The counts of a stream group's backlog and missed messages leave out the messages that the group's topic filter
+   * (`match`) is known to exclude.
+   */
   countsMatchingMessages: 6,
   /**
    * The processing time that a settlement reports for the metrics is measured only from the delivery that the

@@ -1,6 +1,7 @@
 /**
- * A segment: a file with consecutive ranges of one partition. The machine never reads one. It computes the size of each
- * record, so all nodes write the same pages, and any node can give any page. node/streams/ has the layout.
+ * A stream segment is a file with consecutive message ranges of one partition, one record for each range. The machine
+ * never reads such a file, but it computes the size of each record. So all nodes write the same pages, and any node can
+ * supply any page to another. node/streams/ has the layout.
  */
 
 export const PAGE_BYTES = 4096
@@ -32,14 +33,14 @@ export interface StreamSegment {
   readonly first: number
   readonly next: number
   readonly pages: number
-  /** The size of its messages. */
+  /** The total size of the segment's messages. */
   readonly bytes: number
-  /** When its first and its last range were stored, in machine time and by the wall clock. */
+  /** When the segment's first and last range were stored, in machine time and by the wall clock. */
   readonly firstMs: number
   readonly lastMs: number
   readonly firstWallMs: number
   readonly lastWallMs: number
-  /** The `timestampMs` of its last range. */
+  /** The highest message timestamp up to and including the segment's last range. */
   readonly timestampMs: number
 }
 
