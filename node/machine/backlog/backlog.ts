@@ -82,8 +82,8 @@ export class Backlog {
   #rule: PerKeyRule = {}
   #waitingBytes = 0
   /**
-   * The counter that gives keys and priority levels their places (turns) in the round robin of deliveries. It stays 0
-   * while all messages are in one level, since there is nothing to alternate between.
+   * The counter that gives keys and priority levels their positions (turns) in the round robin of deliveries. It stays
+   * 0 while all messages are in one level, since there is nothing to alternate between.
    */
   #turns = 0
   /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
@@ -277,7 +277,7 @@ export class Backlog {
     return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
   }
 
-  /** Undefined if the queue never had a dead letter whose last failure was in an SQS receive. */
+  /** The indexes of the dead letters whose last failure was in an SQS receive. Undefined if the queue never had one. */
   get sqsDeadLetters(): SqsDeadLetters | undefined {
     return this.#sqsDeadLetters
   }
@@ -672,9 +672,7 @@ export class Backlog {
     this.#keys().restore(range)
   }
 
-  /**
-   * Restores a priority level's place in the round robin from a checkpoint. Call it after all messages are restored.
-   */
+  /** Restores a priority level's turn in the round robin from a checkpoint. Call it after all messages are restored. */
   restoreTurn(priority: number, turn: number, last: number): void {
     this.#levelOfPriority(priority).turn = turn
     this.#turns = last
@@ -773,7 +771,8 @@ function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolea
 function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
   if (level === undefined) return true
   if (keyQueue.priority !== level.priority) return keyQueue.priority > level.priority
-  // The level may have dead letters that had this key but do not keep it. So among dead letters, age decides.
+  // A priority level may hold dead letters that had this message key but are no longer ordered by it. So between two
+  // dead letters, the older one comes first, whatever the turns.
   const other = keyQueue.head.metadata!.isDead ? (first ?? level.first) : undefined
   return other?.metadata?.isDead ? byOrder(keyQueue.head, other) < 0 : keyQueue.turn <= level.turn
 }

@@ -30,7 +30,7 @@ export class KeyRoundRobin {
     isBefore,
   )
 
-  /** The key that comes next. */
+  /** The key that is served next. */
   get first(): KeyQueue | undefined {
     const { first } = this.#heap
     const next = this.#first

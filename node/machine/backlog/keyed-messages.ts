@@ -286,7 +286,7 @@ export class KeyedMessages {
 
   /**
    * Adds a message in front of all others with its key. Its order key must precede theirs. If the key had neither ready
-   * nor busy messages, `turn` becomes its place in the round robin.
+   * nor busy messages, `turn` becomes its position in the round robin.
    */
   prepend(range: MessageRange, turn: number): void {
     if ((this.#keys.get(range.metadata!.key!)?.length ?? 0) > 0) this.requeue(range)
@@ -371,8 +371,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Takes the first moved-back message for delivery. Its key becomes busy, and `turn` becomes the key's next place in
-   * the round robin.
+   * Takes the first moved-back message for delivery. Its key becomes busy, and `turn` becomes the key's next position
+   * in the round robin.
    */
   takeMovedBack(turn: number, nowMs: number): MessageRange {
     const range = this.firstMovedBack!
@@ -437,7 +437,8 @@ export class KeyedMessages {
     const pool = this.#pool
     let row = keyQueue.firstRow
     for (let first = 1; keyQueue.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
-      // The offset in the range varies. With a fixed offset, keys whose rows alternate regularly could be missed.
+      // Sample a different row of each block of `SAMPLED_ROWS` rows. Always sampling the same row could miss a key
+      // whose rows alternate regularly with those of other keys.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
       const range = pool.rangeAt(sample)
       const isInList =
@@ -623,7 +624,7 @@ export class KeyedMessages {
   /** Puts the messages into the pool, behind the row `before`, or behind the first range if `before` is 0. */
   #insert(keyQueue: KeyQueue, range: MessageRange, before: number): void {
     const after = before === 0 ? keyQueue.firstRow : this.#pool.next(before)
-    // Messages of one key mostly share one metadata object.
+    // To save memory, reuse the metadata object of the key's first range if it is equal, as it mostly is.
     const { metadata } = keyQueue.head
     const isCopy = metadata !== range.metadata && isSameMetadata(metadata, range.metadata)
     const row = this.#pool.add(isCopy ? withMetadata(range, metadata) : range)

@@ -84,7 +84,7 @@ export class MessageHeap {
 
   push(dueMs: number, range: MessageRange): void {
     let row = this.#rowCount
-    // The range is first written to a spare row, and stays there until its position is found.
+    // The new range is first written to a spare row, and stays there until its position in the heap is found.
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
@@ -163,7 +163,7 @@ export class MessageHeap {
     if (row !== last) this.#move(last, row)
   }
 
-  /** Whether the messages in `row` come after those in `other`. No two messages of a heap have the same key. */
+  /** Whether the messages in `row` come after those in `other`. No two messages of a heap have the same order key. */
   #isAfter(row: number, other: number): boolean {
     const later = this.dueAt(row) - this.dueAt(other)
     if (later !== 0) return later > 0

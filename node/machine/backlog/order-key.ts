@@ -110,7 +110,7 @@ export function isBehind(range: MessageRange, before: MessageRange): boolean {
   return isSameEntry ? numberOf(range) >= numberOf(before) + before.count : enqueuedAt(range) > enqueuedAt(before)
 }
 
-/** Whether the first message of the range was enqueued before the order key was generated. */
+/** Whether the first message of the range sorts before the order key `key`, and so was enqueued earlier. */
 export function isBefore(range: MessageRange, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
   return enqueuedAt(range) < key.endIndex || (enqueuedAt(range) === key.endIndex && numberOf(range) < key.endNumber)
 }

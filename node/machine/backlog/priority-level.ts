@@ -172,9 +172,9 @@ export function listKey({ metadata }: MessageRange): string | undefined {
 const ttlKeys = new Map<number, string>()
 
 /**
- * Messages with similar TTLs share a list, so the oldest message of a list expires first, or only slightly after the
- * next one. The TTLs in a list differ by less than 2 %. So the number of lists is bounded, whatever TTLs applications
- * choose.
+ * Returns the key of the list for messages with this TTL. Messages with similar TTLs share a list, so the oldest
+ * message of a list expires first, or only slightly after the next one. The TTLs in a list differ by less than 2 %. So
+ * the number of lists is bounded, whatever TTLs applications choose.
  */
 function ttlKey(ttlMs: number): string {
   let mantissa = ttlMs

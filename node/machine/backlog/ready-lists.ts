@@ -13,7 +13,7 @@ import { byOrder, type MessageRange } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 
-/** A list that is not empty. */
+/** A ready list with the key that identifies it among the lists of its queue. It is never empty. */
 class KeyedList extends ReadyList implements Slots {
   readonly key: string
   readonly slots = [-1, -1, -1]
@@ -110,7 +110,7 @@ export class ReadyLists {
     return this.#keys.map((key) => this.#byKey.get(key)!.capture())
   }
 
-  /** Returns the first index in `#keys` whose key is not below this one. */
+  /** Returns the first index in the sorted `#keys` whose list key is not below `key`. */
   #indexOf(key: string): number {
     return partitionPoint(this.#keys.length, (i) => this.#keys[i]! < key)
   }

@@ -14,7 +14,7 @@ import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRange } from './order-key.ts'
 
 const ROWS_MIN = 16
-/** Shared by all consumers without deliveries, since most consumers of a large cluster are idle. */
+/** An empty column, shared by all consumers without deliveries, since most consumers of a large cluster are idle. */
 const NO_FLOATS = new Float64Array(0)
 const NO_WORDS = new Uint32Array(0)
 const NO_HALVES = new Uint16Array(0)

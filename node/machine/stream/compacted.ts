@@ -13,7 +13,10 @@ import { OffsetList, type OffsetRow } from './offset-list.ts'
 export interface CompactedMessage {
   readonly offset: number
   readonly key: string
-  /** The log index and position of the message. The index is 0 for a tombstone that no Kafka batch has sent. */
+  /**
+   * The log index and position of the message. The index is 0 for a tombstone without a message in the log, which is
+   * any tombstone that did not come in a Kafka batch.
+   */
   readonly index: number
   readonly position: number
   /** The size of the message and its key. 0 if the message is not in the log. */

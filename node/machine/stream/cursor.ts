@@ -25,8 +25,8 @@ export class Cursor {
   /** For each partition, the offsets ahead of the cursor whose messages were removed from this group. */
   readonly removed = new NumberSets()
   /**
-   * The delayed messages that were removed from this group. They have no offsets yet, so these are log positions by
-   * index.
+   * The delayed messages that were removed from this group. They have no offsets yet, so they are stored as positions
+   * within log entries, keyed by the index of the entry.
    */
   readonly removedDelayed = new NumberSets()
   readonly unmatched = new UnmatchedOffsets()
@@ -80,7 +80,7 @@ export class RangeMatcher {
     this.#patterns = patterns
   }
 
-  /** Returns the work that the check costs. */
+  /** Matches the topic against the patterns, and stores the result in `isMatch`. Returns the amount of work done. */
   check(topic: string): number {
     if (topic === this.#topic) return 1
     this.#topic = topic

@@ -52,7 +52,7 @@ export class Partition {
    * `first`, because a group that skips deleted messages has not missed them.
    */
   erased: OffsetSet | undefined
-  /** Undefined until a transaction writes to the partition. */
+  /** The offsets of open and aborted Kafka transactions. Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
   readonly #segments: StreamSegment[] = []
