@@ -88,7 +88,8 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['deleteStream', 'stream'],
 ])
 /**
- * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
+ * Prepares the audit log entry for a command. Call it before the command runs. Returns the function that reports the
+ * command's result, or undefined if the command is not audited.
  */
 export function auditOf(
   { state, effects }: ApplyContext,
@@ -111,7 +112,7 @@ export function auditOf(
       to,
       user: session.user,
       action,
-      // Invalid input may be longer than any name.
+      // Truncate the name of the command's subject, since invalid input may be longer than any valid name.
       subject: subject.slice(0, limits.nameBytesMax),
       ...(detail !== undefined && { detail }),
       ...(code !== undefined && { code }),
@@ -153,7 +154,7 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   return (code) => (code !== undefined && code !== 'NotFound') || count() !== before
 }
 
-/** The rule before `auditsRemovals`. */
+/** Decides whether a command goes to the audit log in the machine versions before the rule `auditsRemovals`. */
 function previousRule(state: State, session: Session, action: CommandType, subject: string): ReportRule {
   if (!changes.includes(action) || isTemporary(state, session, subject)) return () => false
   return action === 'configureQueue' ? watchSettings(state, subject) : () => true
@@ -199,7 +200,7 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
 function accessKeyText({ type, accessKeys }: Fields): string | undefined {
   if (type !== 'setUser' || !isFields(accessKeys)) return undefined
   const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
-  // The limit on named keys is enough for a command that replaces all keys of a user.
+  // List at most twice the number of access keys that a user may have, which covers a command that replaces them all.
   const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)
   return named.map(([id, change]) => `${change === null ? 'remove' : 'add'} access key ${id}`).join(', ') || undefined
 }

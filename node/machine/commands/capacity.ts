@@ -10,7 +10,7 @@ import { type Queue, queuedCopies, type Route, type Session } from '../state/sta
 
 export class Capacity {
   readonly #step: ApplyContext
-  /** Copies that the transaction adds to each queue, less those that it acknowledges. */
+  /** For each queue, the number of messages that the transaction adds, minus the number that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
   #delayedRanges = 0
@@ -44,13 +44,16 @@ export class Capacity {
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }
 
-  /** Like `take`, for a message to a queue that does not exist yet. */
+  /** Like `reserve`, for a message to a queue that does not exist yet. */
   reserveInNewQueue(): Rejection | undefined {
     this.#allCopies++
     return this.reserve({ queues: [], cost: 0 }, 0, false)
   }
 
-  /** Makes room for as many ready messages as the transaction removes. Call it before any `take`, and once for each queue. */
+  /**
+   * Makes room for as many ready messages as the transaction removes. Call it before any `reserve`, and once for each
+   * queue.
+   */
   free(queue: Queue, messages: number, bytes: number): void {
     this.#add(queue, -messages)
     this.#ahead.set(queue, { messages: -messages, bytes: -bytes })

@@ -11,7 +11,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { Channel, type Queue, type Session, type State, settingOf } from '../state/state.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from './result.ts'
 
-/** The limit of machine version 3. */
+/** The most consumers that a session could have in machine version 3. */
 const PREVIOUS_CONSUMERS_PER_SESSION_MAX = 1024
 
 /** Clients of AMQP may give any 32-bit number as the priority of a consumer. */
@@ -137,7 +137,7 @@ export function cancel(context: ApplyContext, session: Session, fields: Fields):
   return undefined
 }
 
-/** Returns undefined for anything that is not a list of ranges [first, count]. */
+/** Parses a client's list of ranges [first, count] of delivery numbers. Returns undefined for any other value. */
 function readRanges(value: Value): Ranges | undefined {
   if (!Array.isArray(value) || !value.every(isRange)) return undefined
   return normalizeRanges(value)

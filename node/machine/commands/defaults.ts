@@ -84,8 +84,8 @@ export function recordExistingDefaults({ queues }: State): void {
 }
 
 /**
- * Returns the queue's settings without its defaults. This is the result of a merge, since a queue without a setting
- * keeps the most data.
+ * Returns the queue's settings without those that are only defaults of its protocol. These are the settings that remain
+ * when a second protocol declares the queue, since an unset setting keeps the most data.
  */
 export function chosenSettings(queue: Queue): StoredQueueSettings {
   return Object.fromEntries(Object.entries(queue.settings).filter(([name]) => !isDefault(queue, name as DefaultName)))

@@ -139,7 +139,8 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const { to } = binding
   if ('group' in to && to.group !== undefined) return boundGroup(to.name)
   const ifArguments = state.rules.hasExchangeOptions ? fields.ifArguments : undefined
-  // The arguments of an adapter's binding are its settings, so an import of definitions must replace them.
+  // An adapter stores its settings for a binding in the binding's arguments. So a binding that differs only in its
+  // arguments replaces the existing one, as an import of definitions requires.
   const replaces = ifArguments !== undefined || binding.from.protocol !== undefined
   const replaced = replaces ? replacedBy(state, binding, ifArguments) : []
   if ('code' in replaced) return replaced

@@ -82,7 +82,7 @@ function changeOverrides(
   return cycle
 }
 
-/** A value of null unsets the setting. */
+/** Returns why an operator cannot override the setting with this value, or undefined. Null unsets the override. */
 function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name, state.machineVersion)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`

@@ -41,8 +41,9 @@ const manageOrUseStream: Need = (state, session, fields) =>
 const useExchange: Need = (state, session, { exchange }) => denyExchange(state, session, exchange)
 
 /**
- * A session may manage its exclusive queues. A subscription that ends deletes its queue, which may already have been
- * deleted with its consumer.
+ * Requires the permission `manage`, except for the session's exclusive queues and for the name of a subscription's
+ * queue that no longer exists. A subscription that ends deletes its queue, which may already have been deleted with its
+ * consumer.
  */
 const manageQueue: Need = (state, session, { queue }) => {
   const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
@@ -110,7 +111,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   deleteStream: (state, session) => deny(state, session, 'manage'),
   declareGroup: (state, session, fields) =>
     useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
-  // A seek reads the stream anew, which the permission for one of its groups does not allow.
+  // A seek can read any part of the stream, so it needs the permission for the stream as well as for the group.
   seekGroup: (state, session, fields) => {
     const stream = typeof fields.queue === 'string' ? state.queues.get(fields.queue)?.group?.stream.name : undefined
     return useQueue(state, session, fields) ?? useStream(state, session, { stream })
@@ -130,7 +131,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   configureExchange: useExchange,
   deleteExchange: useExchange,
   bindExchange: denyBinding,
-  // Like `unbind`, it needs only the queue, so that a user can remove a binding whose source it may no longer read.
+  // Like `unbind`, removing a queue's binding needs only the permission for that queue. So a user can remove a binding
+  // from an exchange that the user may no longer read.
   unbindExchange: (state, session, fields) =>
     state.rules.hasSelfService && fields.queue !== undefined
       ? useQueue(state, session, fields)
@@ -152,7 +154,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   removeUser: (state, session) => deny(state, session, 'admin'),
 }
 
-/** Returns a rejection if the session lacks a permission for the command. */
+/** Returns a rejection if the session is denied a permission that the command needs. */
 export function denyCommand(state: State, session: Session, fields: Fields): Rejection | undefined {
   if (session.user === '') return undefined
   return needs[fields.type as ControlCommand['type']](state, session, fields)
@@ -177,7 +179,7 @@ function denyFullRedrive(state: State, session: Session, fields: Fields): Reject
   const { to, origin } = fields
   const rejection = useQueue(state, session, fields)
   if (rejection !== undefined) return rejection
-  // Without a target and an origin the messages go back to whatever queues they came from.
+  // Without `to` and `origin`, the dead letters go back to whatever queues they came from, so `manage` is required.
   return to === undefined && origin === undefined ? deny(state, session, 'manage') : useOf(state, session, to ?? origin)
 }
 
@@ -212,7 +214,7 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
 }
 
 /**
- * Returns a rejection if an operator lacks the permission for the queues whose dead letters an override redirects.
+ * Returns a rejection if an operator is denied the permission for the queues whose dead letters an override redirects.
  * Otherwise `manage` would be enough to route the messages of any queue to where the operator can read them.
  */
 function denyOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
@@ -220,7 +222,8 @@ function denyOrigins(state: State, session: Session, { queues: pattern, settings
   if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
   if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
-  // With `false`, messages that fail too often go to the default dead-letter queue.
+  // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. That exposes nothing if
+  // the operator may not read that queue.
   if (to === false && deny(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
   const rejection = deny(state, session, 'queues', pattern)
   if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
@@ -272,14 +275,15 @@ function denyPattern(
   return deny(state, session, permission, pattern)
 }
 
-/** Returns a rejection if the session lacks a permission for the dead-letter destination in the settings. */
+/** Returns a rejection if the session is denied a permission for the dead-letter destination in the settings. */
 function denyDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
   if (!isFields(to)) return useOf(state, session, to)
   const { exchange, topic, key = '#' } = to
   if (typeof topic === 'string') return deny(state, session, 'publish', topic)
-  // The dead letters of an AMQP queue keep their keys within `/`, so denied virtual hosts are out of their reach.
+  // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
+  // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'queues')
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')

@@ -178,8 +178,8 @@ function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolea
 }
 
 /**
- * Describes the first fixed setting that `wanted` names with another value. With `inAll`, all settings are compared,
- * even those that `wanted` lacks.
+ * Describes the first unchangeable setting for which `wanted` has another value than the queue. With `inAll`, all
+ * settings are compared, even those that are missing from `wanted`.
  */
 function differenceOf(
   is: QueueSettings,

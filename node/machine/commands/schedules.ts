@@ -30,8 +30,8 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
-  // Every instance of a service may make the same call, as whatever user. That changes nothing while the owner has the
-  // permission to publish.
+  // Setting an identical schedule changes nothing, since every instance of a service may do so, each as its own user.
+  // The schedule keeps its owner as long as that owner may publish, unless the command names another owner.
   if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
   const rejection =

@@ -37,8 +37,8 @@ export function changedSettings(
 }
 
 /**
- * Returns a rejection if no queue can have these settings now. `declared` is the `overflow` that applies if they have
- * none.
+ * Returns a rejection if no queue can have these settings now. If the settings are an operator's override without
+ * `overflow`, the `overflow` that the application has `declared` applies.
  */
 export function settingsRejection(
   state: State,

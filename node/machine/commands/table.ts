@@ -48,7 +48,7 @@ interface CommandRow {
   readonly apply: Command
   /** A step that runs after the outcome is sent, for a command that ends the attachment. */
   readonly afterwards?: (context: ApplyContext, session: Session) => void
-  /** Undefined: the first machine version. */
+  /** The machine version that introduced the command. Undefined stands for the first version. */
   readonly machineVersion?: number
 }
 
@@ -115,7 +115,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
 
 export const commandTypes: readonly string[] = Object.keys(commands)
 
-/** Undefined if the type is not a command in the current machine version. */
+/** Looks up the command with this type. Returns undefined if the current machine version has no such command. */
 export function commandOf({ state }: ApplyContext, type: Value): CommandRow | undefined {
   if (typeof type !== 'string' || !Object.hasOwn(commands, type)) return undefined
   const command = commands[type as ControlCommand['type']]

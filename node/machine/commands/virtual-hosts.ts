@@ -76,7 +76,10 @@ export function removeVirtualHost({ state }: ApplyContext, _session: Session, fi
   return undefined
 }
 
-/** Names a queue or exchange of `/` whose full name depends on the virtual host. */
+/**
+ * Names a queue or exchange of the virtual host `/` whose first dot was escaped because its name begins with this
+ * prefix of another virtual host. Clients would no longer find it if that host were removed.
+ */
 function escapedNameOf(state: State, prefix: string): string | undefined {
   return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
 }
