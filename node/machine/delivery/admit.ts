@@ -21,12 +21,12 @@ import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'
 
-/** How many more messages each of these queues can take. */
+/** How many more messages each of these queues can accept. */
 export function capacityIn(state: State, queues: readonly Queue[]): number {
   if (queues.length === 0) return limits.frameMessagesMax
   let capacity = Math.floor((limits.queuedMessagesMax - queuedCopies(state)) / queues.length)
   for (const queue of queues) capacity = Math.min(capacity, limits.queueMessagesMax - queue.length)
-  // Dead letters are never rejected, so a queue may exceed its limit.
+  // The capacity may be negative, since dead letters are never rejected and can push a queue beyond its limit.
   return Math.max(0, capacity)
 }
 
@@ -221,7 +221,7 @@ function publishedRange(
   const metadata = published.isOrdered
     ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
     : undefined
-  // Field by field: a spread object takes several times as long as all the rest of `store`.
+  // The range is built field by field, since an object spread takes several times as long as all the rest of `store`.
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
 }
 

@@ -187,7 +187,9 @@ function holdForStreams(context: ApplyContext, streams: readonly Stream[], range
   }
 }
 
-/** Enqueues dead letters that a stream cannot take in the default dead-letter queue. */
+/**
+ * Sends dead letters to the default dead-letter queue, because the stream that they were meant for cannot accept them.
+ */
 export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): void {
   const fallback = defaultQueue(context.state)
   if (fallback === undefined) return

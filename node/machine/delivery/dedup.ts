@@ -67,7 +67,8 @@ function excessOfCluster({ dedup }: State, count: number, characters: number): R
     const message = `the ids of messages that the cluster remembers have ${dedupCharactersMax} characters already`
     return { code: 'LimitExceeded', message }
   }
-  // This bounds the memory if ids are released faster than they are swept.
+  // Released ids use memory until a sweep frees their rows. So the table as a whole is limited to twice the limits, in
+  // case ids are released faster than they are swept.
   if (dedup.size <= 2 * dedupIdsMax && dedup.characters <= 2 * dedupCharactersMax) return undefined
   return { code: 'LimitExceeded', message: 'the cluster is still removing the ids of deleted queues; try again' }
 }

@@ -21,7 +21,7 @@ import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */
 export interface Return {
-  /** Their consumer released them, their deadline passed, or the consumer has ended. */
+  /** Why the deliveries end: the consumer released them, their deadline passed, or the consumer has ended. */
   readonly why: 'released' | 'expired' | 'returned'
   /** The machine time at which they become ready; 0: now. */
   readonly dueMs: number
@@ -254,7 +254,7 @@ function end(
   open.remove(firstRow, endRow)
   session.open -= count
   if (consumer.channel !== undefined) consumer.channel.open -= count
-  // The messages of a deleted queue were counted when the queue was deleted.
+  // The counters need no update for a deleted queue, since its deletion has already counted its messages as dropped.
   if (queue.deleted) return
   queue.unsettled -= count
   state.totals[why] += count

@@ -123,7 +123,7 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGrou
   return undefined
 }
 
-/** Makes the group continue at these offsets. Backfills that are under way have no effect. */
+/** Makes the group continue at these offsets. Backfills that were proposed before this call will be ignored. */
 export function moveCursor(state: State, group: StreamGroup, offsets: number[]): void {
   const { stream, cursor } = group
   state.walked += stream.partitions.length

@@ -1,6 +1,7 @@
 /**
- * The setting `results` of a queue. A consumer reports on a delivery while it is in flight, at the latest in the item
- * that settles it. When the delivery ends for good, the report becomes the result. Nothing here can reject a settle.
+ * Stores job results for queues with the setting `results`. A consumer reports a job's progress, return value or error
+ * while the delivery is in flight, at the latest when it settles the delivery. When the delivery ends for good, the
+ * report becomes the result. Nothing here can reject a settlement.
  */
 import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -93,7 +94,7 @@ function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule,
   effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted, ...announced })
 }
 
-/** Appends the result. The caller sets the timer. */
+/** Adds a job result to those of the queue. The caller must set the timer that expires them. */
 export function addResult(state: State, queue: Queue, result: JobResult): void {
   queue.results ??= new QueueResults(queue, timerFor({ type: 'results', queue }, queue.id))
   state.results.add(queue.results, result)

@@ -222,7 +222,8 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
     countDelayed(state, stream, range, -1)
     for (const { cursor } of marking) cursor.markDue(range, stream.partitions[range.partition]!.next)
     appendRange(context, stream, range.partition, range)
-    // A look-up in sixteen stream groups costs about as much as an append.
+    // Charge one unit of work for the append, and one more for every sixteen stream groups whose removed messages were
+    // looked up, which costs about as much.
     appended += 1 + (marking.length >> 4)
   }
   if (ranges.first === undefined) timersOf(state, clock).stop(timer)

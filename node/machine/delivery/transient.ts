@@ -1,6 +1,7 @@
 /**
- * Redis's clients expect that a key disappears: a queue that a push has created is *transient*, and any queue or stream
- * may have a TTL as a key. These functions end such an expiry when other work begins to rely on the queue or stream.
+ * Redis clients expect keys to disappear. So a queue that a Redis push has created is *transient*: it is deleted when
+ * it is empty and unused. Any queue or stream may also have a TTL as a Redis key. These functions cancel such an expiry
+ * when other work begins to rely on the queue or stream.
  */
 import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../base/constants.ts'
 import { type Queue, type State, type Stream, settingOf } from '../state/state.ts'

@@ -1,7 +1,7 @@
 /**
- * A blocked pop keeps its lists in use until its timeout ends, its session ends, or the session sends another pipeline.
- * The pop is not a consumer and gets no delivery. Instead, its node sends the pop again when one of the lists has a
- * message.
+ * Records blocked Redis pops, such as BLPOP. A blocked pop keeps its lists in use, so that they are not deleted as
+ * idle, until its timeout ends, its session ends, or the session sends another pipeline. The pop is not a consumer and
+ * gets no delivery. Instead, its node sends the pop again when one of the lists has a message.
  */
 
 import { type Session, type State, timerFor } from '../state/state.ts'

@@ -217,7 +217,8 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
     hasTimedOut ||= row > first
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
-  // Suspend only after all rows are processed, since a restored replica may group the rows into other ranges.
+  // Suspend the consumer only after all its deliveries are processed, since a replica that was restored from a
+  // checkpoint may group the deliveries into other ranges.
   if (hasTimedOut) suspend(context, consumer)
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)

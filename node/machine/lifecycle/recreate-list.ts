@@ -1,6 +1,6 @@
 /**
- * A list that a push has created is deleted when it is empty. A redrive of its dead letters creates the list again, as
- * a push would.
+ * A list that a Redis push has created is deleted when it is empty. A redrive of its dead letters creates the list
+ * again, as a push would.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
@@ -11,8 +11,8 @@ import { applySettings } from './apply-settings.ts'
 import { createQueue } from './queues.ts'
 
 /**
- * Call it if the dead letter's source queue is missing. Returns undefined if that queue was not created by a push, or
- * if a limit or the user's quota prevents its creation.
+ * Creates the Redis list that a dead letter came from. Call it if that queue is missing. Returns undefined if the queue
+ * was not created by a push, or if a limit or the user's quota prevents its creation.
  */
 export function recreateList(context: ApplyContext, letter: MessageRange | undefined, user: string): Queue | undefined {
   const { state } = context

@@ -38,7 +38,7 @@ interface Requester {
   readonly bootId: number
   readonly nonce: number
   readonly connection: number
-  /** Empty: no user of the cluster. */
+  /** The name of the user that the client has logged in as. Empty if it is no user of the cluster. */
   readonly user: string
 }
 

@@ -20,7 +20,7 @@ import { route } from './route.ts'
  */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
-/** Returns a rejection if the session lacks the permission. The subject must be a valid name or pattern. */
+/** Returns a rejection if the session is denied the permission. The subject must be a valid name or pattern. */
 export function deny(
   { users }: State,
   session: Pick<Session, 'user'>,

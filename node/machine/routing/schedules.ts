@@ -11,7 +11,7 @@ import { isStored } from './streams.ts'
 
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
-/** Returns a rejection if the owner lacks the permission to publish the schedule's messages. */
+/** Returns a rejection if the schedule's owner may not publish its messages. */
 export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
   if (topic === undefined) return deny(state, { user: owner }, 'queues', queue)
   if (owner === '' || state.users.get(owner)?.mayPublish(topic)) return undefined
