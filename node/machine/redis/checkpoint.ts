@@ -146,12 +146,12 @@ export const redisSections = {
   }),
 } satisfies Sections
 
-/** Finds rows in each Redis group of each stream. */
+/** Collects the checkpoint rows that `rowsOf` returns for each Redis group of each stream. */
 function inGroups<R>({ streams }: State, rowsOf: (group: RedisGroup, stream: Stream) => Found<R>): Found<R> {
   return flatMap(streams.values(), (stream) => flatMap(groupsOf(stream).values(), (group) => rowsOf(group, stream)))
 }
 
-/** The name of the consumer is empty if it is the same as in the previous row. */
+/** Writes a pending entry of a Redis group. The consumer's name is left empty if the previous row has the same one. */
 function writePendingEntry(out: ChunkWriter, entry: PendingEntry, previous: PendingEntry | undefined): void {
   out.text(entry.consumer === previous?.consumer ? '' : entry.consumer.name)
   out.text(idText(entry.id))

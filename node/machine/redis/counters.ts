@@ -43,8 +43,8 @@ export function countMessages(
 }
 
 /**
- * `enqueueLogged` and `transfer` count their copies in `joined`, which no metric shows. This counts the copies as
- * routed instead.
+ * Counts messages that a Redis push, move or XADD has enqueued as routed copies, like published ones. `enqueueLogged`
+ * and `transfer` have counted them in the total `joined`, which no metric shows.
  */
 export function recountAsRouted({ rules, totals }: State, copies: number): void {
   if (!rules.reportsAllProtocols) return

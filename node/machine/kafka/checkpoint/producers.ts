@@ -11,7 +11,7 @@ import { openTransaction } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
-/** The ranges of committed transactions have this number in place of a producer id. */
+/** The producer id under which a checkpoint stores the messages of committed transactions that are not routed yet. */
 const COMMITTED = -1
 
 const producerById = byId('producer', (id, { state }) => kafkaOf(state).producers.get(id))
@@ -128,7 +128,7 @@ function producersOf(state: State): Iterable<Producer> {
   return concat(producers.plain.values(), producers.named.values())
 }
 
-/** Finds rows in each open transaction. */
+/** Collects the checkpoint rows that `rowsOf` returns for each open transaction. */
 function inTransactions<R>(
   state: State,
   rowsOf: (transaction: KafkaTransaction, producer: Producer) => Found<R>,

@@ -45,11 +45,11 @@ class StreamNeeds {
    * yet.
    */
   readonly #positions = new Map<string, number | undefined>()
-  /** For each group, the offset at which its last XREADGROUP ends if the chained trims are applied. */
+  /** For each Redis group, the offset at which its last XREADGROUP ends if every XADD succeeds and applies its trim. */
   readonly #likelyEnds = new Map<string, number>()
   /**
-   * The stream's first offset after the trims so far. `certain` leaves out the chained trims, which are skipped if
-   * their XADD fails. `likely` includes them.
+   * The stream's first offset after the trims so far. `certain` leaves out the trims that belong to an XADD, which are
+   * skipped if that XADD fails. `likely` includes them.
    */
   #first: readonly [certain: number, likely: number]
   #deletedEntries = 0
@@ -142,8 +142,8 @@ class StreamNeeds {
   }
 
   /**
-   * Returns the offset after `max` entries, and records the ids that are missing on the way. It asks for extra ids
-   * where earlier operations may have removed entries.
+   * Simulates a read of `max` entries, and returns the offset after them. Records the ids of sealed entries that the
+   * sender must still provide, with extra ids where earlier operations may have removed entries.
    */
   #walk(start: number, max: number): number {
     const entries = this.#entries

@@ -11,7 +11,10 @@ interface Removal {
   readonly bytes: number
 }
 
-/** Counts only elements that are in the lists now, and only operations that nothing is known to prevent. */
+/**
+ * Returns how many elements and bytes the operations remove from each list. Counts only elements that are in the lists
+ * now, and only operations that nothing is known to prevent.
+ */
 export function removalsOf(state: State, operations: readonly Operation[]): Map<Queue, Removal> {
   const removals = new Map<Queue, Removal>()
   for (const operation of operations) {
@@ -36,7 +39,7 @@ function removalOf(state: State, queue: Queue, operation: Operation, removedBefo
   }
   if (operation.type !== 'pop' || !isPopAllowed(state, queue, operation)) return { messages: 0, bytes: 0 }
   const messages = Math.max(0, Math.min(operation.max, countThatFits(queue), poppable(state, queue) - removedBefore))
-  // As for a move, the oldest element stands for the size of all.
+  // The size of the list's oldest element serves as the estimate for each popped element, as it does for a move.
   return { messages, bytes: messages * sizeOf(backlog.oldest) }
 }
 

@@ -84,7 +84,7 @@ export function streamAt(state: State, name: string): Stream | Failure {
   return kind === 'stream' ? state.streams.get(name)! : kind === 'none' ? noKey : wrongKind
 }
 
-/** Delayed messages and those in flight are not in the list. */
+/** The length of the queue as a Redis list, which excludes delayed messages and those in flight. */
 export function listLength({ backlog }: Queue): number {
   return backlog.ready + backlog.possiblePoison
 }

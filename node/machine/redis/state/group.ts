@@ -80,7 +80,7 @@ export class RedisGroup {
     entry.consumer.pending.put(entry)
   }
 
-  /** Returns false if the entry is not pending. */
+  /** Removes the pending entry with this id from the group and its consumer. Returns false if there is none. */
   release(id: bigint): boolean {
     const entry = this.pending.remove(id)
     if (entry === undefined) return false
@@ -97,7 +97,7 @@ const CHUNK_ENTRIES_MAX = 256
  * them.
  */
 export class PendingList {
-  /** No chunk is empty. */
+  /** The pending entries, divided into sorted arrays. None of these arrays is empty. */
   readonly #chunks: PendingEntry[][] = []
   #size = 0
 

@@ -26,7 +26,10 @@ export class KeyState implements RedisKey {
   /** The number of messages that were pushed to the front of the list, for their order keys. */
   frontPushes = 0
   activeUntilMs = 0
-  /** The stream's forgotten gaps, as an earlier trim has saved them (rules/forgotten-gaps.ts). */
+  /**
+   * How many offsets of Kafka markers and aborted records lie below a certain offset, as an earlier trim has saved it.
+   * Later trims by length can cut exactly there (rules/forgotten-gaps.ts).
+   */
   forgottenAtTrim = NO_FORGOTTEN_GAPS
 
   constructor(expiry: Timer<Due>) {
