@@ -89,7 +89,7 @@ export class ApplyContext {
   receipt: Receipt | undefined
   /**
    * How many more ids this entry can generate, for timers and for frames that create several objects. An entry has one
-   * id for each frame that it could hold, so the ids of the frames that it lacks are spare.
+   * id for each frame that it could hold, so an entry with fewer frames has spare ids.
    */
   spareIds = 0
   #extraIds = 0

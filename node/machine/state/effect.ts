@@ -181,14 +181,17 @@ export type Effect =
   | {
       readonly type: 'audited'
       readonly to: Attachment
-      /** Empty: the session belongs to no user. */
+      /** The user who sent the audited command. Empty if the session belongs to no user. */
       readonly user: string
       readonly action: string
       readonly subject: string
       /** Names the binding that the command refers to. */
       readonly detail?: string
       readonly code?: string
-      /** Clients can cause very many such lines, so the node limits them (node/gateway/session-audit.ts). */
+      /**
+       * Set if clients can cause very many audit lines of this kind. It names the limit that the node applies to such
+       * lines (node/gateway/session-audit.ts).
+       */
       readonly limit?: 'routine' | 'frequent' | 'rejection'
     }
   /** A list or a stream was deleted because its TTL has ended. The leader writes that to its audit log. */

@@ -64,7 +64,7 @@ export class Exchange<Q extends Named> {
   readonly internal: boolean
   /** The name of the alternate exchange, which need not exist. Empty if there is none. */
   readonly alternate: string
-  /** Empty if the exchange hashes no header. */
+  /** The header that a consistent-hash exchange hashes instead of the routing key. Empty if there is none. */
   readonly hashHeader: string
   readonly delayed: boolean
   readonly deduplicates: boolean
@@ -168,7 +168,10 @@ export class Exchange<Q extends Named> {
     if (alike?.size === 0) this.#byKey.delete(key)
   }
 
-  /** Messages without the hashed header all take the same binding. */
+  /**
+   * Picks the binding of a consistent-hash exchange by the routing keys, or by the header `hashHeader` if that is set.
+   * Messages without that header all get the same binding.
+   */
   #matchHash(keys: readonly string[], headers: Headers): Match<Q> {
     const value = this.hashHeader === '' ? keys.join('\0') : String(headers.values.get(this.hashHeader) ?? '')
     const winner = winnerOf(this.#shares, value)

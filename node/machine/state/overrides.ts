@@ -26,7 +26,7 @@ interface Named {
 }
 
 export class Overrides {
-  /** In the order in which they were set. */
+  /** The overrides by their patterns, in the order in which they were set. */
   readonly #byPattern = new Map<string, Override>()
   readonly #trie = new TopicTrie<Override>()
   /** The order in which the overrides were set: each call of `set` assigns a higher number. */

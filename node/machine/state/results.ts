@@ -117,7 +117,7 @@ export class QueueResults<Queue, Due> {
     return results
   }
 
-  /** The results must not change during the iteration. */
+  /** Iterates over the results, the newest first. They must not change during the iteration. */
   *newestFirst(): Iterable<JobResult> {
     for (let link = this.#newest; link !== undefined; link = link.older) yield link.result
   }

@@ -15,7 +15,7 @@ export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly mi
  * checkpoints and the leader may keep a reference to it.
  */
 export interface Schedule {
-  /** A generated id. The ids of the schedule's messages have it in place of a session id. */
+  /** The generated id of the schedule. In the ids of the schedule's messages, it replaces the id of a session. */
   readonly id: number
   /**
    * Identifies this version of the schedule, so that a run proposed for an older version is ignored. It is the
@@ -32,7 +32,9 @@ export interface Schedule {
    * set.
    */
   readonly dueMs: number
-  /** The time from which `dueMs` was counted. If it lies in the future, the clock was set back. */
+  /**
+   * The time from which the leader has computed the next due time. If it lies in the future, the clock was set back.
+   */
   readonly fromMs: number
   /**
    * The latest due time for which this rule has run, or 0. `dueMs` never goes back to this time, even if the clock

@@ -55,7 +55,7 @@ export type Due =
   | { readonly type: 'dedup' }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
   | { readonly type: 'streamAge'; readonly stream: Stream }
-  // The rules of these are in protocols.ts.
+  // The following timers belong to Redis and Kafka. Their handlers are listed in protocols.ts.
   | { readonly type: 'listExpiry' | 'streamExpiry'; readonly object: Queue | Stream }
   | { readonly type: 'consumerGroup'; readonly group: string }
   | { readonly type: 'transactionTimeout'; readonly producer: number }
@@ -175,12 +175,15 @@ export class Session {
   readonly outcomes = new Map<number, OutcomeNotice>()
   /** The highest connection number with which the session was attached. */
   connection: number
-  /** Undefined while detached. Its boot may have ended, so use `currentAttachment` to read it. */
+  /**
+   * The session's last attachment, or undefined while it is detached. The attachment's boot may have ended, so use
+   * `currentAttachment` to read this field.
+   */
   attached: { readonly to: Attachment; readonly boot: BootState } | undefined
   readonly consumers = new Map<number, Consumer>()
   readonly listeners = new Map<number, Listening>()
   readonly exclusiveQueues = new Set<Queue>()
-  /** Undefined if the session never had a channel, as is usual. */
+  /** The session's channels by their numbers. Undefined if it never had one, as is usual. */
   channels: Map<number, Channel> | undefined
   /** Number of unacked deliveries of all the session's consumers. */
   open = 0
@@ -232,15 +235,18 @@ export class Channel {
 /** A session's subscription to a queue: until it is cancelled, or for one receive. */
 export class Consumer {
   readonly id: number
-  /** Changes only when an SQS receive gets its messages and moves to `State.detached` (`detach`). */
+  /**
+   * The session that owns the consumer. It changes only when an SQS receive gets its messages and moves to
+   * `State.detached`.
+   */
   session: Session
   readonly queue: Queue
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
-  /** Undefined for most consumers. */
+  /** The channel whose prefetch limit this consumer shares with others. Undefined for most consumers. */
   channel: Channel | undefined
   readonly visibilityTimeoutMs: number
-  /** Invariant: above every delivery number ever used. */
+  /** The number of the consumer's next delivery. It is above every delivery number that the consumer has used. */
   nextDelivery = 1
   readonly open = new UnackedDeliveries()
   /**
@@ -395,7 +401,9 @@ export class Queue {
   reserved: Consumer | undefined
   /** With `singleActive`, the only consumer that gets messages. If it has ended, the next consumer succeeds it. */
   active: Consumer | undefined
-  /** Derived from the settings. Undefined for most queues. Only `applyPolicy` writes it. */
+  /**
+   * The cached settings `perKey`, `rate` and `singleActive`. Undefined for most queues. Only `applyPolicy` writes it.
+   */
   policy: DispatchPolicy | undefined
   /** Enforces the queue's `rate`. Undefined if it has none, or was not used for long enough. */
   limiter: RateLimiter | undefined
@@ -405,7 +413,7 @@ export class Queue {
   deleted = false
   /** Whether the queue is waiting in `State.dirtyQueues` for its ready messages to be dispatched. */
   isDirty = false
-  /** Runs when the first delayed message is due. */
+  /** The timer that fires when the first delayed message is due. */
   readonly release: Timer<Due>
   /** The timer that removes expired messages. It fires no later than the next expiry of a message's TTL. */
   readonly expiry: Timer<Due>
@@ -414,17 +422,17 @@ export class Queue {
    * writes this field.
    */
   ttlSinceMs = Number.POSITIVE_INFINITY
-  /** Runs while the queue exceeds its length limits, and drops the oldest messages. */
+  /** The timer that drops the oldest messages while the queue exceeds its length limits. */
   readonly overflow: Timer<Due>
   /** An operator has paused delivery from the queue. */
   isPaused = false
-  /** Runs when the pause ends by itself. */
+  /** The timer that ends a pause of limited duration. */
   readonly resumption: Timer<Due>
-  /** Runs when a rate limiter of the queue or of one of its keys must be checked. */
+  /** The timer that fires when a rate limiter of the queue or of one of its keys must be checked. */
   readonly throttle: Timer<Due>
-  /** Runs when the wall clock shows the time of the first scheduled message. */
+  /** The timer that fires when the wall clock reaches the time of the first scheduled message. */
   readonly schedule: Timer<Due>
-  /** Runs when the queue has been unused for its `expiresMs`. */
+  /** The timer that fires when the queue has been unused for its `expiresMs`. */
   readonly idleExpiry: Timer<Due>
   published = 0
   delivered = 0
@@ -517,7 +525,7 @@ export class Redrive {
    */
   stoppedAt = ''
   isTargetDeleted = false
-  /** Runs when the next messages may be moved. */
+  /** The timer that fires when the next messages may be moved. */
   readonly next: Timer<Due>
 
   constructor(fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'next'>) {
@@ -598,7 +606,10 @@ export class Stream {
   config = ''
   /** The arguments with which an AMQP client has created the stream. */
   amqp: AmqpDeclaration | undefined
-  /** Runs when the oldest messages have reached the age of the retention, or up to a second later, and when a value expires. */
+  /**
+   * The timer that fires when the oldest messages have reached the age of the retention, or up to a second later, and
+   * when a value expires.
+   */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   /** The number of messages in `delays`. */
@@ -667,9 +678,9 @@ export type QueueBinding = Binding<Queue | Stream>
 
 /** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
-  /** Without duplicates, in the order of their ids. */
+  /** The queues of the route, each once, in the order of their ids. */
   readonly queues: readonly Queue[]
-  /** Without duplicates. Undefined if there are none. */
+  /** The streams of the route, each once. Undefined if there are none. */
   readonly streams?: readonly Stream[] | undefined
   /** The stream among `streams` that the message names directly, if it is an append. Cached routes have none. */
   readonly target?: Stream
@@ -754,7 +765,7 @@ export function totalNames({ totals, rules }: State): (keyof Totals)[] {
  * implements it, since the protocols import the core and so the core cannot import them.
  */
 export interface Protocols {
-  /** Only the protocol's own folder knows the type of its state. */
+  /** The state of Kafka's producers and groups. It has no type here, since only the folder kafka/ may know that. */
   readonly kafka: unknown
   readonly redis: unknown
   /** Runs when a queue or stream has been created. A restore does not call it. */
@@ -766,7 +777,7 @@ export interface Protocols {
 export class State {
   readonly protocols: Protocols
   #machineVersion = FIRST_MACHINE_VERSION
-  /** Follows from the machine version. */
+  /** The rules of the current machine version (base/rules.ts). */
   rules = rulesOf(FIRST_MACHINE_VERSION)
   timeMs = 0
   /** The wall-clock time that stamps messages. Before machine version 5 it never goes back. */
@@ -841,7 +852,7 @@ export class State {
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()
-  /** Runs when dedup ids can be removed. */
+  /** The timer that fires when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Number of outcomes that all sessions together retain. */
   outcomes = 0
@@ -861,7 +872,7 @@ export class State {
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly listenerCache = new TopicCache<readonly Listener[]>()
 
-  /** Use `createState` of protocols.ts. */
+  /** Create a state with `createState` of protocols.ts, which passes in the protocols. */
   constructor(protocols: Protocols) {
     this.protocols = protocols
   }

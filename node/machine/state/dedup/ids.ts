@@ -129,7 +129,7 @@ class IdPage {
     const start = this.nameStart(at)
     if (this.nameEnd(at) - start !== length) return false
     const { names } = this
-    // Names mostly differ at their end.
+    // Compare the bytes backwards, since dedup keys mostly differ at their end.
     for (let i = length - 1; i >= 0; i--) if (names[start + i] !== bytes[i]) return false
     return true
   }
@@ -157,7 +157,7 @@ class IdPage {
 
 export class DedupIds {
   #buckets = new Int32Array(BUCKET_NUMBERS * BUCKETS_MIN)
-  /** Undefined for unused page numbers, and at 0, since row 0 stands for none. */
+  /** The pages of rows, by page number. Undefined for unused numbers, and at 0, since row 0 stands for none. */
   #pages: (IdPage | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
@@ -409,7 +409,7 @@ export class DedupIds {
     for (let next = this.#buckets[bucket]!; next !== row; next = this.#nextOf(next)) {
       if (next === 0) {
         const name = nameText(page.names.subarray(page.nameStart(at), page.nameEnd(at)))
-        // The same id may have been added again after it expired.
+        // Delete the name from `#overflow` only if it maps to this row, since an expired id may have been added again.
         if (this.#overflow.get(name) === row) this.#overflow.delete(name)
         return
       }
