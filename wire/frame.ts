@@ -28,7 +28,10 @@ export const FrameKind = {
   refusedPublish: 17,
   /** A log frame with a run of a schedule, which a leader proposes. A client may not send it. */
   fire: 18,
-  /** A log frame with messages of a segment for a group, which a leader proposes. A client may not send it. */
+  /**
+   * A log frame with messages from a stream segment for a stream group, which a leader proposes. A client may not send
+   * it.
+   */
   backfill: 19,
   // client → node
   hello: 32,

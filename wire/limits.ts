@@ -177,7 +177,7 @@ export const limits = {
    */
   peekedMessagesMax: 100_000,
   removedMessagesMax: 500,
-  /** Groups of one stream, and of all streams. */
+  /** Stream groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,
   /** Patterns in the `match` of a group. */
@@ -221,7 +221,10 @@ export const limits = {
   schedulesBytesMax: 16 * 1024 * 1024,
   /** Shortest interval of a schedule, milliseconds. */
   scheduleEveryMsMin: 100,
-  /** Missed runs that a schedule catches up on, and runs on request that may wait to be published. */
+  /**
+   * The most missed runs that a schedule catches up on, and the most manually requested runs that may wait to be
+   * published.
+   */
   scheduleBacklogMax: 1_000,
   /** The encoded return value, error or progress of one job, bytes. */
   resultBytesMax: 64 * 1024,
@@ -247,7 +250,10 @@ export const limits = {
 export const outcomeFlow = {
   /** A client reports what it has seen once the cluster keeps this many outcomes for it. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
-  /** After many outcomes, this many further messages are sent with a window no larger than the limit of outcomes. */
+  /**
+   * Once a client has got `reportedFrom` outcomes, it sends this many further messages with no more of them unconfirmed
+   * than `outcomesPerSessionMax`.
+   */
   limitedMessages: 8 * limits.outcomesPerSessionMax,
 } as const
 

@@ -19,7 +19,7 @@ interface FreeBuffers {
 }
 
 const lent = new WeakSet<ArrayBufferLike>()
-/** The reference is weak, so that an idle process gives the memory back without a timer. */
+/** The pool of free buffers. The reference is weak, so that an idle process gives the memory back without a timer. */
 let free: WeakRef<FreeBuffers> | undefined
 let overwritesAtRelease = false
 

@@ -1,4 +1,4 @@
-/** Selects the start of a long list's order, without sorting the whole list. */
+/** Selects the smallest items of a long list in sorted order, without sorting the whole list. */
 
 /**
  * Returns the `most` smallest items that pass the test, sorted. It avoids sorting all items: most of them take a single

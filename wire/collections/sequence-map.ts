@@ -47,7 +47,7 @@ export class SequenceMap<T extends object> {
     const at = number & (this.#values.length - 1)
     if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = undefined
     else this.#collisions.delete(number)
-    // A burst must not keep its memory for ever.
+    // Shrink the map once it is empty, so that a burst of entries does not keep its memory forever.
     if (--this.#size === 0 && this.#values.length > SLOTS_KEPT_MAX) this.#clear(SLOTS_MIN)
     return value
   }

@@ -292,7 +292,10 @@ export type ControlCommand =
       readonly settings?: FixedSettings & SettingChanges
       readonly match?: readonly string[] | undefined
     } & GroupStart)
-  /** Moves a group to another position in its stream. Result: { before, after }, the group's lag before and after. */
+  /**
+   * Moves a stream group to another position in its stream. Result: { before, after }, the group's lag before and
+   * after.
+   */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   | KafkaGroupCommand
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
@@ -403,9 +406,9 @@ export type ControlCommand =
     }
   | DetachedCommand
   /**
-   * From now on, when the session publishes a message with a `dedupId`, the result has the message's { index, position
-   * } in the log. That does not apply to an append, or to the messages of a transaction after the first. Since machine
-   * version 5.
+   * From now on, when the session publishes a message with a `dedupId`, the result has the message's `index` and
+   * `position` in the log. That does not apply to an append, or to the messages of a transaction after the first. Since
+   * machine version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */

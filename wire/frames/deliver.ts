@@ -50,7 +50,7 @@ const rowExtras = {
 type RowExtra = keyof typeof rowExtras
 const rowExtraNames = Object.keys(rowExtras) as RowExtra[]
 
-/** The messages are not copied: each is a part of the result. */
+/** Encodes a deliver frame as a list of buffers. The messages are not copied: each is one buffer of the result. */
 export function encodeDeliverFrame(
   group: number,
   consumer: number,

@@ -24,7 +24,7 @@ export type ReportKind = (typeof ReportKind)[keyof typeof ReportKind]
 
 export interface JobReport {
   readonly kind: ReportKind
-  /** The id of the message. */
+  /** The publisher's session and sequence, which make up the id of the message. */
   readonly session: number
   readonly sequence: number
   /** Encoded as a message (wire/message/message.ts). Empty if there is none. */

@@ -3,7 +3,10 @@
 import type { OffsetRange, StreamPage } from '../model/stream.ts'
 import type { OutgoingDelivery } from './deliver.ts'
 
-/** `offset` must be below `end`, and the partition must have reached `end`. */
+/**
+ * A request to read a partition from `offset` up to `end`. `offset` must be below `end`, and the partition must have
+ * reached `end`.
+ */
 export interface PartitionRead {
   readonly stream: string
   readonly streamId: number

@@ -6,8 +6,9 @@
  *
  * Ten attribute bits are all that `tableBytes` can hold, and all of them are in use. So since machine version 6 a frame
  * may have an *extended header*: its version is 2, bits 21 to 30 are 0, and a u32 with the attribute bits follows the
- * header. Batches and pipelines are always written in this way. A publish frame is only if it has an attribute whose bit
- * does not fit into `tableBytes`, so other messages do not pay for new attributes, and older nodes can read them.
+ * header. Batches and pipelines are always written in this way. A publish frame has an extended header only if it has
+ * an attribute whose bit does not fit into `tableBytes`, so other messages do not pay for new attributes, and older
+ * nodes can read them.
  */
 import { FrameKind, type FrameStamp, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'

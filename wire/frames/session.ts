@@ -462,10 +462,10 @@ export interface BackupCursor {
   readonly record?: number
   /** The next chunk of the checkpoint. Absent after the last one. */
   readonly chunk?: number
-  /** The next segment of a stream, and its next page. Absent before the first one and after the last. */
+  /** The next stream segment to back up, and its next page. Absent before the first segment and after the last. */
   readonly segment?: number
   readonly page?: number
-  /** The next log entry. */
+  /** The next log entry to back up. */
   readonly entry?: number
 }
 

@@ -163,7 +163,7 @@ export function withReports(frame: Uint8Array, reports: JobReports, isBare = fal
   const view = viewOf(copy)
   copy.set(frame.subarray(0, start))
   view.setUint32(4, copy.length, true)
-  // The header ends with `count` and `tableBytes`.
+  // A bare copy has no items and no errors, so `count` and `tableBytes`, the last 8 bytes of the header, become 0.
   if (isBare) copy.fill(0, LOG_HEADER_BYTES - 8, LOG_HEADER_BYTES)
   writeReports(copy, view, start, reports)
   return copy

@@ -18,7 +18,10 @@ const BATCH_MARK = 2 ** 30
 const PIPELINE_MARK = 2 ** 30 + 1
 const WORD_BYTES = 4
 
-/** What makes an atomic frame a transaction (of the kind `publish`), a batch or a pipeline, and the range of its bytes. */
+/**
+ * The section of an atomic frame: the range of its bytes, and whether it makes the frame a transaction (the kind
+ * `publish`), a Kafka batch or a Redis pipeline.
+ */
 export interface Section {
   readonly kind: PublishKind
   readonly start: number

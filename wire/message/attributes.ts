@@ -62,8 +62,8 @@ interface AttributeType {
 }
 
 /**
- * The order gives the bits in the header of frames, so new attributes go to the end. A header has room for 32
- * (wire/frames/publish-header.ts).
+ * The limit and the machine version of each attribute. An attribute's position in this table is its bit in the header
+ * of frames, so new attributes go to the end. A header has room for 32 (wire/frames/publish-header.ts).
  */
 const types: Readonly<Record<AttributeName, AttributeType>> = {
   ttlMs: { max: limits.ttlMsMax, machineVersion: 4 },
@@ -196,7 +196,7 @@ export class AttributeReader {
   readonly #view: DataView
   readonly #count: number
   readonly #names: readonly AttributeName[]
-  /** Offset of the column of each attribute. 0: the frame has none. */
+  /** The offset of each attribute's column, or 0 if the frame has no column for the attribute. */
   readonly #columns: Record<AttributeName, number> = { ...noColumns }
   /** The columns of the attributes that messages usually share. */
   readonly #common: readonly number[]

@@ -95,9 +95,9 @@ export function decodeBody(body: Uint8Array): unknown {
 }
 
 /**
- * The first release sent the options of a call as its caller gave them. `publish(topic, body, tenant && { headers })`
- * could send null, false, 0 or an empty string here, and headers could be any value. Such a message must still reach
- * its consumer.
+ * Decodes the properties of a message, and tolerates those of release 0.1.0, which sent the options of a call as its
+ * caller gave them. `publish(topic, body, tenant && { headers })` could send null, false, 0 or an empty string as
+ * properties, and headers could be any value. Such a message must still reach its consumer.
  */
 function readProperties(bytes: Uint8Array): MessageProperties | undefined {
   const properties = readValue(bytes)

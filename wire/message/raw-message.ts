@@ -46,7 +46,8 @@ export function protocolPartsOf(protocol: string, message: Uint8Array): Protocol
 }
 
 /**
- * The size that counts toward `maxBytes`: that of the body if the flags say so and it is bytes, else the whole message.
+ * Returns the size of a message that counts toward a queue's `maxBytes`. Only the body counts if it is bytes and the
+ * message has the flag `COUNTS_BODY_ONLY`. Otherwise the whole message counts.
  */
 export function countedSizeOf(message: Uint8Array): number {
   const flags = HAS_PROPERTIES | COUNTS_BODY_ONLY

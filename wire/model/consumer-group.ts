@@ -154,7 +154,7 @@ export interface KafkaGroupView {
   readonly members: ReadonlyMap<string, MemberView>
   /** The static members, by their instances. */
   readonly instances: ReadonlyMap<string, MemberView>
-  /** By stream and partition. */
+  /** The committed offsets, by stream and partition. */
   readonly offsets: ReadonlyMap<string, ReadonlyMap<number, Pick<PartitionOffset, 'offset' | 'metadata'>>>
 }
 

@@ -80,5 +80,8 @@ export type DetachedCommand =
        */
       readonly requestId?: string | undefined
     }
-  /** Result: a value of `Unsettled` for each settlement that had no effect, by its index in the list. */
+  /**
+   * Settles detached deliveries by their receipts. Result: a value of `Unsettled` for each settlement that had no
+   * effect, by its index in the list.
+   */
   | { readonly type: 'settleDetached'; readonly queue: string; readonly settlements: readonly DetachedSettlement[] }

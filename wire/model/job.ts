@@ -9,11 +9,17 @@ export const DEFAULT_RESULTS_MAX = 100_000
 /** The maximum number of jobs that one query lists. */
 export const LISTED_JOBS_MAX = 100
 
-/** How a job can end. `failed`: it has reached `maxAttempts`. Checkpoints store the index, so never reorder. */
+/**
+ * How a job can end. `failed`: it has reached `maxAttempts`. Never reorder this list: checkpoints store indexes into
+ * it.
+ */
 export const finalStates = ['completed', 'failed', 'rejected'] as const
 export type FinalState = (typeof finalStates)[number]
 
-/** The reasons for storing a result without its value. Frames and checkpoints store the index plus 1, so never reorder. */
+/**
+ * The reasons for storing a result without its value. Never reorder this list: frames and checkpoints store a reason's
+ * index plus 1.
+ */
 export const omissions = ['too-large', 'not-encodable', 'disk-full'] as const
 export type Omission = (typeof omissions)[number]
 

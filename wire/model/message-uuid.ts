@@ -10,7 +10,7 @@ const PART_MASK = (1n << PART_BITS) - 1n
 /** The number of bits that follow the UUID's variant field. */
 const LOW_BITS = 62n
 const COPY_FLAG = 1n << 15n
-/** The bits that are left for the sequence in the id of a copy. */
+/** The bits that are left for the sequence number in a UUID that also has the hash of a queue. */
 const COPY_SEQUENCE_BITS = 33
 export const COPY_HASHES = 2 ** 20
 const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i

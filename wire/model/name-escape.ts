@@ -41,7 +41,7 @@ export function decodeName(name: string): string {
     try {
       return decodeURIComponent(bytes)
     } catch {
-      // An SDK client chose this name, and the bytes are not valid UTF-8.
+      // An escape sequence that is not valid UTF-8 stays as it is. Only an SDK client can have chosen such a name.
       return bytes
     }
   })

@@ -206,7 +206,10 @@ export function covers(pattern: string, subject: string): boolean {
   return reached.has(words.length)
 }
 
-/** Adds the position after each `#` that is reached. Sets iterate in the order of insertion, new items included. */
+/**
+ * Extends the reached positions in a pattern by the position after each reached `#`, which may match no word.
+ * Consecutive `#` work too, since the iterator of a Set also visits the items that are added.
+ */
 function skipping(words: readonly string[], reached: Set<number>): Set<number> {
   for (const at of reached) if (words[at] === '#') reached.add(at + 1)
   return reached

@@ -10,7 +10,7 @@ export const SHARING_VERSION = 6
 /** The tags of protocols. That of an adapter is its key in the node's options. */
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 
-/** Any of these settings can be unset without invalidating the others. */
+/** The queue settings that can be a protocol's defaults. Any of them can be unset without invalidating the others. */
 export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
 export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
 /** The stream settings that can be defaults. `binding` stands for whether the stream is bound to its own name. */

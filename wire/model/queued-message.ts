@@ -57,7 +57,7 @@ export type UnreadPosition =
   | { readonly partition: number; readonly offset: number }
   | { readonly index: number; readonly position: number; readonly dueMs: number; readonly isByClock: boolean }
 
-/** `queue` is the id of the group's queue. */
+/** Names a message that a stream group has not read yet. `queue` is the id of the group's queue. */
 export type UnreadHandle = UnreadPosition & { readonly queue: number }
 
 /** A row of the results of `list` and `locate`. `attempt` is the number of the present delivery, or of the next one. */

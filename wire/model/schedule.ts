@@ -85,7 +85,7 @@ export interface SchedulePage {
 }
 
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/
-/** Printable ASCII. */
+/** The form of the strings in a schedule's rule: 1 to 255 printable ASCII characters. */
 const RULE_TEXT = /^[ -~]{1,255}$/
 
 export function toBase64(bytes: Uint8Array): string {

@@ -33,7 +33,10 @@ export function retentionProblem(value: unknown): string | undefined {
   return undefined
 }
 
-/** Quotes the name only if it is valid. */
+/**
+ * Returns the error text for a missing stream. If the name is invalid, the text gives the reason and does not quote the
+ * name.
+ */
 export function noSuchStreamText(name: string): string {
   return streamNameProblem(name) ?? `there is no stream '${name}'`
 }
@@ -169,7 +172,10 @@ export interface StreamMetadata {
    * The protocol that created the stream. Undefined if the stream has no defaults that another protocol may override.
    */
   readonly protocol: string | undefined
-  /** Whether the stream is not bound to its own name only by default, and not by an explicit choice. */
+  /**
+   * True if the stream is not bound to its own name, and that is only the default of the protocol that created it, not
+   * a user's choice.
+   */
   readonly isBindingMissing: boolean
   /** The opaque settings of an adapter, or the empty string. */
   readonly config: string
@@ -180,7 +186,10 @@ export interface PartitionOffsets {
   readonly first: number
   readonly stable: number
   readonly next: number
-  /** Why trailing offsets have no message. True: their messages were deleted. False: they are a transaction's end. */
+  /**
+   * Why the partition's last offsets may have no message. True: their messages were deleted. False: they mark the end
+   * of a Kafka transaction.
+   */
   readonly endsWithDeletion: boolean
 }
 
@@ -202,7 +211,8 @@ export interface StreamCursor {
   /** With `key`: the offset of a message with that key, at which this read ends. Its value is `StreamPage.earlier`. */
   readonly keyEnd?: number
   /**
-   * With the retention 'latest': below these offsets, reads only the messages that were current values at that point.
+   * Only with the retention 'latest': the offset in each partition at which the reader's snapshot was taken. Below it,
+   * only the messages that were current values at that point are read.
    */
   readonly snapshotAt?: readonly number[]
   /** How long the node may wait for a message before it answers with none. */

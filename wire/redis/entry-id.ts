@@ -21,7 +21,7 @@ export function isIdText(text: unknown): text is string {
   return typeof text === 'string' && ID_TEXT.test(text)
 }
 
-/** The text must have passed `isIdText`. */
+/** Parses an entry id such as `5-0`. The string must have passed `isIdText`. */
 export function readId(text: string): bigint {
   const dash = text.indexOf('-')
   return ((BigInt(text.slice(0, dash)) & ID_PART_MAX) << 64n) | (BigInt(text.slice(dash + 1)) & ID_PART_MAX)

@@ -224,7 +224,7 @@ export interface SealedIds {
   /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
   /**
-   * `ranges` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
+   * `runs` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
    * ids, provided that it has found at least one entry.
    */
   readonly isFull?: boolean | undefined
@@ -235,8 +235,8 @@ export interface RedisTransaction {
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined
   /**
-   * Set for EXEC. The transaction is rejected if one of its writes would fail only because keys are queues and streams,
-   * or would remove entries that an earlier range has yet to read.
+   * Set for EXEC. The whole transaction is rejected if one of its writes would fail only because Redis keys are stored
+   * as queues and streams here, or would remove entries that an earlier `range` operation has yet to read.
    */
   readonly isStrict?: boolean | undefined
 }

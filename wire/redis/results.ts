@@ -28,7 +28,7 @@ export interface EntryRange {
    */
   readonly id: bigint | undefined
   readonly logRange?: LogRange
-  /** The node's StreamSegment, a type that wire/ does not know. */
+  /** The segment that holds the entries. It is the node's `StreamSegment`, a type that wire/ cannot import. */
   readonly segment?: object
 }
 

@@ -111,7 +111,8 @@ export class TokenWriter {
     if (this.#at + 3 * length > this.#safeEnd) this.#grow(length, 3 * length)
     const first = this.#at + guess
     const bytes = length < LONG_STRING ? this.#characters(text, first) : this.#longText(text, first)
-    // The string has at least as many bytes as characters, so the header may be longer than the guess.
+    // The header's size was guessed from the number of characters. If the string has more bytes than characters, the
+    // header may be longer, and the string is moved to make room.
     const headerBytes = textHeaderBytes(bytes)
     if (headerBytes > guess) this.#bytes.copyWithin(this.#at + headerBytes, first, first + bytes)
     if (headerBytes === 1) this.#bytes[this.#at++] = 0xa0 | bytes
@@ -183,7 +184,10 @@ export class TokenWriter {
     return this.#at - this.#start
   }
 
-  /** A long array needs a longer header, so its elements are moved. */
+  /**
+   * Ends an array, and writes its length into the header. A long array needs a longer header, so its elements are
+   * moved.
+   */
   closeArray(opened: number, length: number): void {
     this.#reserve()
     const first = this.#start + opened

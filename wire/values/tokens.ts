@@ -35,7 +35,10 @@ const tokenTypes = new Uint8Array(256)
 const argumentBytes = new Uint8Array(256)
 const fixedArguments = new Int8Array(256)
 
-/** Describes consecutive tags by their numbers of argument bytes, or by their arguments. */
+/**
+ * Fills the lookup tables for consecutive tags from `first` on: their type, and in `table` either their numbers of
+ * argument bytes or their arguments.
+ */
 function describe(first: number, type: Token, table: Uint8Array | Int8Array, values: readonly number[]): void {
   tokenTypes.fill(type, first, first + values.length)
   table.set(values, first)

@@ -52,7 +52,7 @@ export function readFrequentText(bytes: Uint8Array, start: number, end: number):
   const slot = (hash ^ (hash >>> 15)) & (CACHE_SLOTS - 1)
   if (isText(bytes, start, end, cache[slot]!)) return cache[slot]!
   const text = readText(bytes, start, end)
-  // The lengths are equal only for ASCII.
+  // Cache only ASCII strings, which are those with as many characters as bytes.
   if (text.length === length) cache[slot] = text
   return text
 }

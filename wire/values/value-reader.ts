@@ -174,7 +174,9 @@ function uint32(): number {
   return ((bytes[first]! << 24) | (bytes[first + 1]! << 16) | (bytes[first + 2]! << 8) | bytes[first + 3]!) >>> 0
 }
 
-/** Returns the next 8 bytes. A view of the whole input would cost more. */
+/**
+ * Returns the next 8 bytes of the input in a reused DataView. Creating a DataView of the whole input would cost more.
+ */
 function words(): DataView {
   scratch.setUint32(0, uint32())
   scratch.setUint32(4, uint32())
@@ -213,7 +215,7 @@ function fields(size: number): unknown {
       continue
     }
     const key = read()
-    // This is a Map with objects for keys, from a client of the first release.
+    // A key that is an object shows that the value is a Map, written by a client of the first release.
     if (typeof key === 'object' && key !== null) return entries(new Map(Object.entries(object)), key, size - i)
     object[key === '__proto__' ? '__proto_' : String(key)] = read()
   }
@@ -248,7 +250,7 @@ function shortKey(length: number): string {
   // The cast is safe: `string` returns bytes only for input from other libraries, whose maps are not read here.
   const key = string(length) as string
   if (key === '__proto__') return '__proto_'
-  // The lengths are equal only if each character is one byte.
+  // Cache only names in which each character is one byte.
   if (key.length === length) keys[slot] = key
   return key
 }
@@ -300,7 +302,7 @@ function characters(first: number, length: number): string | Uint8Array {
       read++
     }
     const isComplete = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
-    // The machine rejects lone surrogates, so frames replace them.
+    // In a frame, a lone surrogate is replaced by U+FFFD, since the state machine rejects lone surrogates.
     const isAllowed = point < 0x110000 && !(isPlain && point >= 0xd800 && point < 0xe000)
     if (isComplete && isAllowed) text += String.fromCodePoint(point)
     else if (isForeign) return bytes.subarray(first, end)
@@ -372,7 +374,7 @@ function bigint(first: number, length: number): bigint {
 
 function typed(first: number, length: number): unknown {
   const type = binaryTypes[bytes[first]!]
-  // This is a copy, since the elements of a typed array must be aligned.
+  // The bytes are copied, since the elements of a typed array must be aligned.
   const { buffer } = new Uint8Array(bytes.subarray(first + 1, first + length))
   if (type === 'ArrayBuffer') return buffer
   const Type = constructors[type ?? '']

@@ -37,6 +37,6 @@ export const MapForm = {
 export const binaryTypes = [
   ...['Int8Array', 'Uint8Array', 'Uint8ClampedArray', 'Int16Array', 'Uint16Array', 'Int32Array', 'Uint32Array'],
   ...['Float32Array', 'Float64Array', 'BigInt64Array', 'BigUint64Array'],
-  // The numbers in between are not used.
+  // The empty names stand for type numbers that are not used.
   ...['', '', '', '', '', 'ArrayBuffer', 'DataView'],
 ]

@@ -15,8 +15,8 @@ export const DEPTH_MAX = 1000
 const SHOWN_STEPS = 12
 
 /**
- * One step of the path to a value: a field's name, an element's index or an entry of a Map. Undefined adds no step,
- * since the value replaces the one before.
+ * One step of the path to a value, for error messages: a field's name, an element's index or an entry of a Map.
+ * Undefined adds nothing to the path; it is used when a value replaces its parent, as the result of toJSON does.
  */
 type Step = string | number | { readonly key: string | undefined; readonly entry: number } | undefined
 type Fields = Readonly<Record<string, unknown>>
@@ -155,7 +155,8 @@ export class ValueWriter {
    */
   #converted(object: Fields, json: unknown): void {
     if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
-    // A toJSON may return an object with another toJSON, and so on forever. So this counts as a level too.
+    // A toJSON may return an object with another toJSON, and so on forever. So each toJSON counts toward the nesting
+    // limit.
     this.#path[this.#descend()] = undefined
     this.#value(json)
     this.#depth--
