@@ -29,7 +29,10 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
   }
 }
 
-/** The rows that a capture finds. An undefined item is no row, but counts toward the length of the step. */
+/**
+ * The rows that a capture finds. An undefined item stands for a visited object without a row: it only counts toward the
+ * length of the capture's current step.
+ */
 export type Found<T> = Iterable<T | undefined>
 
 /** Finds at most one row for each item. */

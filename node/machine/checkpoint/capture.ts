@@ -3,8 +3,8 @@
  * shares the lists of messages and deliveries with the machine, so its cost does not depend on the length of a backlog.
  *
  * Derived data is not captured: sums, caches, timer heaps and memberships. Every order that affects behavior is
- * captured (trap 31): that of boots, openings, attachments, consumer rings, deferred work and dirty queues. Maps keyed
- * by generated ids are in id order anyway.
+ * captured (trap 31): that of boots, opened sessions, attachments, consumers in their round robin, deferred work, and
+ * queues that wait for dispatch. Maps keyed by generated ids are in id order anyway.
  */
 
 import type { CapturedUnkeyed } from '../backlog/backlog.ts'
@@ -12,7 +12,10 @@ import { LiveMessages } from '../entry/live-messages.ts'
 import { type BootState, type Consumer, type Queue, type Session, type State, workSubjects } from '../state/state.ts'
 import { CaptureSteps, type Capturing } from './capture-steps.ts'
 
-/** The lists include the objects that have left the state's maps but are still the subject of deferred work. */
+/**
+ * The state and lists of its objects, for the sections to capture. The lists include ended or deleted objects that are
+ * still the subject of deferred work.
+ */
 export class Capture {
   readonly state: State
   /** The number of the Raft group. */

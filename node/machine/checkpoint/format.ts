@@ -174,7 +174,7 @@ export class ChunkWriter {
   #chunks = 0
   #rows = 0
 
-  /** Number of chunks that were taken. */
+  /** The number of chunks that `take` has returned. */
   get chunks(): number {
     return this.#chunks
   }
@@ -184,7 +184,7 @@ export class ChunkWriter {
     return this.#rows
   }
 
-  /** Whether the chunk must be taken before more is written. */
+  /** Whether the current chunk has reached its limit, so that `take` must be called before more is written. */
   get isFull(): boolean {
     return this.#at >= CHUNK_BYTES || this.#work >= CHUNK_WORK
   }

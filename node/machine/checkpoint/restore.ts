@@ -35,7 +35,10 @@ export class Restoration {
   readonly streams = new Map<number, Stream>()
   /** The names of the users that own sessions, by session id. */
   readonly sessionUsers = new Map<number, string>()
-  /** For each queue, the bursts of its own rate limiter, then those of each of its keys. */
+  /**
+   * For each queue, the recent deliveries (bursts) that count against its own rate limiter, then those for the rate
+   * limiter of each of its keys.
+   */
   readonly bursts = new Map<Queue, Burst[][]>()
   /** The stored times of each stream's timers for delayed messages. They are set after the messages are restored. */
   readonly delayTimers = new Map<Stream, Readonly<Record<keyof Stream['delays'], number>>>()

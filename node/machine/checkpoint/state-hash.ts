@@ -46,7 +46,8 @@ function hashFirstVersion(hash: Hash, state: State): void {
   for (const boot of sorted(state.boots.values(), (boot) => boot.node)) {
     hash.text(boot.node)
     hash.numbers(boot.bootId, Number(boot.lost), boot.voidBelow, boot.voidAtMs, boot.sessions.size)
-    // In insertion order, which decides which opening is evicted first.
+    // The sessions that the boot has opened are hashed in insertion order, which decides which of them the boot forgets
+    // first.
     hash.number(boot.openings.size)
     for (const opening of boot.openings) hash.numbers(...opening)
   }
@@ -167,7 +168,7 @@ class Hash {
     }
   }
 
-  /** 16 hexadecimal digits. */
+  /** Returns the hash as 16 hexadecimal digits. */
   digest(): string {
     const hex = (lane: number) => (lane >>> 0).toString(16).padStart(8, '0')
     return hex(this.#high) + hex(this.#low)

@@ -3,7 +3,7 @@
  * keep its neighbours on disk. A removed message leaves no body, topic or attribute behind. The remaining messages keep
  * their numbers and sequences. entry-reader.ts describes and reads the layout.
  *
- * A compacted entry must never be applied: it lacks commands, and is not part of the log.
+ * A compacted entry must never be applied: its commands are missing, and it is not part of the log.
  */
 
 import { FrameKind, logHeader, readFrameStamp, viewOf } from '../../../wire/frame.ts'
@@ -55,9 +55,9 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
 }
 
 /**
- * Whether the state still refers to an error text in this transaction frame. Such a frame must stay whole, since a
- * compacted copy would lack the errors. A long Kafka batch has messages at the positions that errors have here, so only
- * frames with rejections count.
+ * Whether the state still refers to an error text in this transaction frame. Such a frame must stay whole, since the
+ * errors would be missing from a compacted copy. Only frames with rejections count, because a long Kafka batch has
+ * messages at the positions that errors have in a transaction.
  */
 function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
   return messages.hasRejects && needed.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)
@@ -90,7 +90,10 @@ function numbersIn(ranges: Ranges): number[] {
   return numbers
 }
 
-/** Returns a publish frame with these messages alone. Its first sequence stays that of message 0. */
+/**
+ * Returns a copy of a publish frame with only the messages that have these numbers. The copy keeps the first sequence
+ * number of the original frame.
+ */
 function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]): Uint8Array {
   const { at, messages } = frame
   const builder = new PublishFrameBuilder()

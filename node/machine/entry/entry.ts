@@ -120,7 +120,7 @@ export function markAsCut(view: DataView): void {
   view.setUint8(1, CompactFormat.numbered)
 }
 
-/** Stamps of an entry whose header is whole. */
+/** Reads the timestamps of an entry, whose header must be complete. */
 export function readStamp(view: DataView): Required<EntryStamp> {
   const wallMs = view.getFloat64(16, true)
   const hasClock = view.getUint32(4, true) > 0

@@ -64,7 +64,7 @@ export class LiveMessages {
     return this.#entries.has(index)
   }
 
-  /** Indexes of the entries, rising. */
+  /** Iterates over the log indexes of the entries, in ascending order. */
   [Symbol.iterator](): IterableIterator<number> {
     return this.#entries[Symbol.iterator]()
   }
@@ -75,7 +75,10 @@ export class LiveMessages {
     this.#isOfMessages = false
   }
 
-  /** Adds `count` messages of an entry, from `position` on. Errors have positions, too. */
+  /**
+   * Adds `count` messages of an entry, from `position` on. A handler's error text has a position too, and is added like
+   * a message.
+   */
   add(index: number, position: number, count = 1): void {
     this.#entries.add(index)
     if (position === 0 && count === 1) this.#firsts.add(index)
@@ -109,7 +112,8 @@ export class LiveMessages {
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
     if (page === undefined) return count
     const begin = beginningOf(index)
-    // Ranges overlap if several queues have the same messages. Positions before this one are counted.
+    // Ranges overlap if several queues have the same messages. So that none counts twice, `counted` is the position
+    // below which all messages have been counted.
     let counted = count
     for (let row = firstRow(page, begin); row < page.count; row++) {
       const range = page.ranges[row]! - begin

@@ -60,11 +60,14 @@ export type NodeCommand =
   | ({ readonly type: 'nodeStarted' } & Boot)
   /** The leader can no longer reach this boot. Detaches its sessions. */
   | ({ readonly type: 'nodeLost' } & Boot)
-  /** An adapter of this boot takes clients at the address, or none if it is empty. Since machine version 5. */
+  /**
+   * An adapter of this boot accepts clients at `address`. An empty address means that it accepts none. Since machine
+   * version 5.
+   */
   | ({ readonly type: 'advertise'; readonly protocol: string; readonly address: string } & Boot)
   /**
-   * The node has heard the members of consumer groups with these numbers. A repeated report only postpones their
-   * timeouts. Since machine version 5.
+   * The node has received heartbeats from the members of Kafka groups with these numbers. A repeated report only
+   * postpones their timeouts. Since machine version 5.
    */
   | { readonly type: 'membersHeard'; readonly members: readonly number[] }
   /** A no-op. The time stamp of its entry makes due timers run. */

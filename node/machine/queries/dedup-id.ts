@@ -30,7 +30,8 @@ export function* messagesWithDedupId(
     if (mayLeadTo(state, message.destination, target)) preferred.push(message)
     if (i % ROUTES_PER_SLICE === 0) yield
   }
-  // Dead letters come from any queue, so an empty result would wrongly say that there is none.
+  // If no destination leads to the queue but it has dead letters, all candidates are returned, since dead letters may
+  // come from any queue.
   return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
 }
 

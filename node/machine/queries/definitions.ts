@@ -12,8 +12,9 @@ import { virtualHostNames } from './virtual-hosts.ts'
 const SCHEDULES_MARK = '#'
 
 /**
- * Returns the shared queues whose names come after the given one, at most `most`. Exclusive queues belong to their
- * clients. Streams, settings and users come with the first queues, and schedules on pages of their own after the last ones.
+ * Returns one page of the definitions: up to `most` queues whose names come after `after`. Exclusive queues are left
+ * out, since they belong to their clients. The first page also has the streams, settings and users. Schedules come on
+ * pages of their own, after all queues.
  */
 export function definitionsOf(state: State, after: string, most: number): Definitions {
   if (after.startsWith(SCHEDULES_MARK)) {

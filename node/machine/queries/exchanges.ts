@@ -12,7 +12,9 @@ export function exchangeState(state: State, name: string): ExchangeState | undef
   return exchange && { ...infoOf(exchange), reachesHeaders: reachesHeaders(state, exchange) }
 }
 
-/** The exchanges whose names come after the given one, sorted. They may come and go while they are listed. */
+/**
+ * Yields the exchanges whose names come after `after`, sorted. Exchanges may be created and deleted during the listing.
+ */
 export function* exchangeRows({ exchanges }: State, after = ''): IterableIterator<ExchangeRow> {
   for (const name of [...exchanges].map((each) => each.name).sort()) {
     const exchange = exchanges.get(name)
@@ -35,8 +37,8 @@ export function definedExchanges(state: State): DefinedExchange[] {
 }
 
 /**
- * Returns the suspended bindings of the exchange. It leaves out those whose target name is in use, since an import
- * would resume them.
+ * Returns the exchange's suspended bindings, which are SNS subscriptions whose queue is absent. A binding is left out
+ * if a queue or stream has its target's name now, since an import would resume that binding.
  */
 function suspendedFrom({ queues, streams }: State, exchange: QueueExchange): Pick<DefinedExchange, 'suspended'> {
   const suspended = exchange.listed

@@ -6,14 +6,18 @@ import type { Backfill } from '../entry/backfill-frame.ts'
 import type { Queue, State, StreamGroup } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams/streams.ts'
 
-/** The backlog that every tool shows: the ready messages, and for a group also the unread ones. */
+/**
+ * Returns the size of the queue's backlog as all tools show it: the ready messages, and for a stream group also the
+ * messages that it has not read yet.
+ */
 export function readyIn({ backlog, group }: Queue): number {
   return backlog.ready + backlog.possiblePoison + (group === undefined ? 0 : sumOf(unreadByPartition(group)))
 }
 
 /**
- * Counts the messages of each partition that the group has not read yet, or would have to read from other `offsets`. It
- * is an upper bound if the group has a `match`, since not all topics are known.
+ * Counts the messages of each partition that the stream group has not read yet, or would have to read if its cursor
+ * were at `offsets`. The count is an upper bound if the group filters topics by `match`, since the state does not know
+ * the topics of all messages.
  */
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {

@@ -40,7 +40,8 @@ export function holdingsOf(state: State, queue: Queue, most: number): InFlightMe
   }
   for (const consumer of queue.consumers.values()) {
     const { open } = consumer
-    // The deliveries of a consumer are in the order of their starts.
+    // A consumer's deliveries are sorted by their delivery times, so the scan can end at the first one that is too
+    // recent.
     for (let row = open.startRow; row < open.endRow && open.startAt(row) <= latestMs; row++) {
       if (isHeld(consumer, open, row) && rows.push({ consumer, row }) >= 2 * most) cut()
     }

@@ -52,7 +52,8 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
     ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
     for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
       const range = ready.next()
-      // Within one list, the filter gives the same result for all messages that were never delivered.
+      // The dead-letter filter gives the same result for all never-delivered messages of one list, so the first
+      // mismatch ends the scan of that list.
       if (!fits(range, filter)) break
       offered += offer(range)
       if (page.isSliceOver()) yield
@@ -109,7 +110,7 @@ function* listSorted(
 function* listHeld(state: State, queue: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
   for (const consumer of [...queue.consumers.values()]) {
     const { id, open, held } = consumer
-    // The deliveries of a consumer are in the order of their starts.
+    // A consumer's deliveries are sorted by their delivery times, so the scan can end once it has found a full page.
     for (let row = open.startRow, offered = 0; row < open.endRow && offered < page.most; row++) {
       const [startMs, delivery] = [open.startAt(row), open.deliveryAt(row)]
       if (!open.isOpen(row) || (held !== undefined && !holdsRange(held, delivery))) continue

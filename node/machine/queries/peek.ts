@@ -1,4 +1,4 @@
-/** Returns the first ready messages of a queue without taking them. */
+/** Returns the first ready messages of a queue without removing them. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { byOrder, type MessageRange } from '../backlog/order-key.ts'
@@ -49,7 +49,8 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   for (const { ready } of lists) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
       const range = ready.next()
-      // Within one list, the filter gives the same result for all messages that were never delivered.
+      // The dead-letter filter gives the same result for all never-delivered messages of one list, so the first
+      // mismatch ends the scan of that list.
       if (!fits(range, filter)) break
       ranges.push(range)
       left -= range.count

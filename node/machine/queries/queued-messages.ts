@@ -134,7 +134,10 @@ export function* entriesOf(state: State, queue: Queue, onlyBackfilled = false): 
   return Float64Array.from(indexes).sort()
 }
 
-/** Visits the ranges of the queue in all states. It may skip those whose entries fail the test. */
+/**
+ * Visits the queue's ranges of ready, delayed and in-flight messages. It may skip a range for whose log index `test`
+ * returns false.
+ */
 function* visitQueue(
   state: State,
   queue: Queue,

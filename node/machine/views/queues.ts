@@ -50,7 +50,8 @@ export class QueuesView extends View {
   readonly deadLetters = this.query(({ queues }, name: string) => queues.get(name)?.backlog.deadLetters?.counts() ?? [])
   /** The queues whose `deadLetter` names this one. */
   readonly deadLetterSources = this.query((state, name: string) => {
-    // An operator's pattern can match any queue.
+    // If an operator's override names this queue as `deadLetter`, all queues are checked, since the override's pattern
+    // can match any of them.
     const candidates = state.overrides.namesDeadLetterQueue(name)
       ? state.queues.values()
       : state.deadLetterSources.get(name)
@@ -90,7 +91,7 @@ export class QueuesView extends View {
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
   }
 
-  /** Makes a query that takes the name of a queue from a function of that queue. */
+  /** Turns a function of a queue into a query that looks up the queue by its name. */
   #byName<Args extends unknown[], Result>(
     read: (state: State, queue: Queue, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {

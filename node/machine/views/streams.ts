@@ -76,7 +76,7 @@ export class StreamsView extends View {
     for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
   }
 
-  /** Makes a query that takes the name of a stream from a function of that stream. */
+  /** Turns a function of a stream into a query that looks up the stream by its name. */
   #byName<Args extends unknown[], Result>(
     read: (stream: Stream, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {

@@ -16,7 +16,7 @@ export abstract class View {
     return this.#current()
   }
 
-  /** Makes a query of this view from a function of the state. */
+  /** Turns a function of the state into a query that passes it the machine's current state. */
   protected query<Args extends unknown[], Result>(
     read: (state: State, ...args: Args) => Result,
   ): (...args: Args) => Result {

@@ -25,7 +25,7 @@ const consumerColumns = fieldsOf<Consumer>()(
   {
     requestId: since(5, text, ''),
     id: integer,
-    /** 0 for an SQS receive whose deliveries are detached. */
+    /** The id of the consumer's session. It is 0 for an SQS receive whose deliveries are detached. */
     session: computed(integer, ({ session }) => session.id),
     queue: queueById,
     prefetch: integer,
@@ -38,7 +38,10 @@ const consumerColumns = fieldsOf<Consumer>()(
     isReturning: computed(flag, ({ held }) => held !== undefined),
     wait: computed(real, ({ wait }) => wait?.atMs ?? NEVER),
     hasCrashed: since(4, flag, false),
-    /** The section `handedOver` lists these deliveries. */
+    /**
+     * Whether the consumer's pending requeue has a list of the deliveries that may have reached a handler. The section
+     * `handedOver` stores that list.
+     */
     hasHandedOver: computed(since(4, flag, false), ({ handedOver }) => handedOver !== undefined),
     isReserved: computed(since(4, flag, false), (consumer) => consumer.queue.reserved === consumer),
     isActive: computed(since(4, flag, false), (consumer) => consumer.queue.active === consumer),
@@ -134,7 +137,8 @@ function deliveryRanges(field: 'held' | 'handedOver'): SectionCodec {
     rows: ({ consumers }) =>
       flatMap(consumers, (consumer) => consumer[field]?.map(([first, count]) => ({ consumer, first, count }))),
     restore({ consumer, first, count }) {
-      // The section `consumers` has created this list, so nothing else refers to it yet.
+      // The consumer's list of ranges can be changed in place: the section `consumers` has just created it, so nothing
+      // else refers to it yet.
       const ranges = consumer[field] as Range[] | undefined
       ensure(ranges !== undefined, `a consumer has ${field} deliveries without a pending requeue`)
       ranges.push([first, count])

@@ -18,7 +18,10 @@ const CLOCKS = ['machine', 'wall'] as const
 const ABORTED = -1
 /** Transaction markers and aborted messages, which do not count toward the lag of a group. */
 const GAP = -2
-/** Older gaps, of which only a count is kept. The span has that count as its length, and ends where the last gap ends. */
+/**
+ * Marks the span that stands for a partition's older gaps (transaction markers and aborted messages), of which only a
+ * count is kept. The span has that count as its length, and ends where the last gap ends.
+ */
 const FORGOTTEN = -3
 /** Messages that were deleted individually. */
 const ERASED = -4

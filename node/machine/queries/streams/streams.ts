@@ -194,7 +194,7 @@ export function planRanges(
     if (isPassed) ranges.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else ranges.push({ partition, offset, count, index: range.index, position: range.position + offset - range.offset })
     bytes += range.bytes
-    // Also count the cost of finding the earliest range among many partitions.
+    // Each range counts as one more message for every 16 partitions, to charge for the search for the earliest range.
     messages += count + (heads.length >> 4)
     head.offset += count
     if (head.offset < end) head.range = rangeAt(partitions[partition]!, head.offset)
