@@ -30,7 +30,7 @@ const TOKEN_CHARS_MAX = 256
 /** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096
 
-/** Throws MeshError `Protocol`. */
+/** Decodes a query frame. Throws MeshError `Protocol` if it is malformed. */
 export function readQuery(frame: Uint8Array): Query {
   const query = readValue(frame)
   if (typeof query !== 'object' || query === null) throw new MeshError('Protocol', 'the query is not a map')
@@ -149,14 +149,14 @@ function readSought(value: unknown): MessageSearch {
   }
 }
 
-/** Throws MeshError `Protocol`. */
+/** Decodes a leave frame. Throws MeshError `Protocol` if it is malformed. */
 export function readLeave(frame: Uint8Array): Leave {
   const leave = readValue(frame)
   if (typeof leave !== 'object' || leave === null) throw new MeshError('Protocol', 'the leave frame is not a map')
   return { ends: (leave as Partial<Leave>).ends === true }
 }
 
-/** Throws MeshError `Protocol`. */
+/** Decodes a frame with requests. Throws MeshError `Protocol` if it is malformed. */
 export function readRequests(frame: Uint8Array): RequestItem[] {
   const rows = readRows(frame)
   for (const row of rows) {
@@ -170,7 +170,7 @@ export function readRequests(frame: Uint8Array): RequestItem[] {
   return rows as unknown as RequestItem[]
 }
 
-/** Throws MeshError `Protocol`. */
+/** Decodes a frame with a responder's replies. Throws MeshError `Protocol` if it is malformed. */
 export function readReplies(frame: Uint8Array): ReplyItem[] {
   return readRows(frame).map(([token, message, error, about]) => {
     if (typeof token !== 'string' || token.length > TOKEN_CHARS_MAX) {
@@ -186,7 +186,7 @@ export function readReplies(frame: Uint8Array): ReplyItem[] {
   })
 }
 
-/** Throws MeshError `Protocol`. */
+/** Decodes a frame with broadcast calls. Throws MeshError `Protocol` if it is malformed. */
 export function readBroadcastCalls(frame: Uint8Array): BroadcastCall[] {
   const rows = readRows(frame)
   for (const [type, number, name, message] of rows) {

@@ -50,7 +50,7 @@ const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
 /** A client is disconnected when its unread bytes exceed `bufferBytesMax` times this factor. */
 const UNSENT_FACTOR_MAX = 4
 
-/** `Requests`: request-reply between clients, which bypasses the log. */
+/** Handles request-reply between clients, which bypasses the log. The class `Requests` implements it. */
 export interface RequestHandler {
   ask(session: ClientSession, items: readonly RequestItem[]): void
   answer(items: readonly ReplyItem[]): void
@@ -58,7 +58,7 @@ export interface RequestHandler {
   unseen(items: readonly RequestedItem[]): void
 }
 
-/** `Queries`: the queries that the node answers from its replica. */
+/** Answers a client's queries from the node's replica. The class `Queries` implements it. */
 export interface QueryHandler {
   answer(session: ClientSession, query: Query): void
 }
@@ -141,7 +141,9 @@ export class ClientSession {
     this.#options.access.require(this.user, permission, subject)
   }
 
-  /** Throws MeshError on a frame that is not allowed. The caller then closes the socket. */
+  /**
+   * Handles a frame from the client. Throws MeshError if the frame is not allowed; the caller then closes the socket.
+   */
   receive(frame: Uint8Array): void {
     if (frame.length > SMALL_FRAME_BYTES_MAX && !isPublishKind(frame[0])) throw tooLarge()
     switch (frame[0]) {
@@ -163,8 +165,8 @@ export class ClientSession {
         return this.#options.queries.answer(this, readQuery(frame))
       case FrameKind.leave:
         this.#isLeaving ||= readLeave(frame).ends
-        // Earlier frames are already processed. Pending requests are sent first, since the client still has to answer
-        // them.
+        // The answer `parted` confirms that the client's earlier frames are processed, which they are by now. Batched
+        // requests are sent before it, since the client still has to answer them.
         this.#flush()
         return this.send(partedFrame)
       case FrameKind.heartbeat:

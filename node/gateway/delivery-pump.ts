@@ -42,7 +42,7 @@ export interface PumpOptions {
 /** The unsent deliveries of one consumer. An outbox exists only while it has some. */
 interface Outbox {
   readonly effects: Deliver[]
-  /** The number of deliveries of the first effect that have been sent already. */
+  /** How many deliveries of the outbox's oldest `deliver` effect have been sent already. */
   sent: number
   /** The errors of dead letters that are about to be sent, by their positions in the log. */
   readonly errors: Map<string, HandlerError | undefined>
@@ -140,7 +140,8 @@ export class DeliveryPump {
   }
 
   /**
-   * Sends as many rows as are in memory and fit into one frame. Returns false when the first body has to be fetched.
+   * Sends one frame with as many of the effect's deliveries as fit and have their bodies in memory. Returns false if
+   * the first body has to be fetched.
    */
   #sendSome(outbox: Outbox, effect: Deliver): boolean {
     const { bindings, clientFrameBytesMax, group, logger } = this.#options

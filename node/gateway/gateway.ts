@@ -167,7 +167,8 @@ export class Gateway implements ClientEffects {
         .then((user) => socket.open && admit(user))
         .catch((error: unknown) => socket.fail(error))
     }
-    // This comes last, since a fault replaces `receive`: a hello that is already in transit must not open a session.
+    // Reject the client if the gateway is closed. This must follow the setup of `socket.receive`, which `fault`
+    // replaces so that a hello that is already in transit cannot open a session.
     if (this.#closed !== undefined) fault(socket, this.#closed.code, this.#closed.message)
   }
 
@@ -269,7 +270,8 @@ export class Gateway implements ClientEffects {
         if (this.#isOwn(effect.to)) this.#audit(effect)
         return
       case 'deadLettered':
-        // Before registration the node replays entries that it counted in its previous boot.
+        // Count dead letters only once the log has registered this boot. Until then the node replays entries that it
+        // counted in its previous boot.
         if (this.#options.replica.registered) this.#options.traffic.countDead(effect.reason, effect.count)
         return
       case 'attached':
@@ -423,8 +425,8 @@ export class Gateway implements ClientEffects {
     )
     // The user may have changed since the hello.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
-    // The first `attached` effect was skipped when a checkpoint was installed. The deliveries since then had no socket
-    // to go to, so they are sent now.
+    // If an installed checkpoint skipped the session's first `attached` effect, the deliveries since then had no socket
+    // to go to. So they are sent now.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.unackedEffects(session)) client.perform(owed)
     if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
   }

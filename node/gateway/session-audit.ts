@@ -47,7 +47,7 @@ export class SessionAudit {
   }
 
   rejected({ from = this.#address, action, subject, isRoutine }: AdapterCall, result: string): void {
-    // Invalid input may be longer than any name.
+    // The subject is truncated, since a client may send an invalid name of any length.
     const line = { from, action, subject: subject.slice(0, limits.nameBytesMax), result }
     this.#log(line, isRoutine ? 'routine' : 'rejection')
   }

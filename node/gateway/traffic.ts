@@ -8,7 +8,7 @@ import type { DeathReason } from '../../wire/frames/deliver.ts'
 import type { Omission } from '../../wire/model/job.ts'
 import type { Effect } from '../machine/index.ts'
 
-/** Takes durations in seconds, one for each frame. */
+/** Records latencies in seconds, one for each frame. */
 export interface DurationObserver {
   /** From a publish frame's arrival to its confirmation by the cluster. */
   published(seconds: number): void
@@ -64,7 +64,7 @@ interface Frame {
   readonly first: number
   readonly last: number
   readonly sinceMs: number
-  /** A transaction, a batch or a pipeline has one rejection for all its messages. */
+  /** True for a transaction, a Kafka batch or a Redis pipeline. Such a frame has one rejection for all its messages. */
   readonly isAtomic: boolean
   readonly hasMessages: boolean
   /** The messages that will count as accepted when the frame is confirmed. */

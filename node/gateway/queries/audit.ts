@@ -59,7 +59,7 @@ export class QueryAudit {
 
   #write({ user, socket }: ClientSession, what: Query['what'], subject: string, result: string): void {
     const action = actions[what] ?? what
-    // Invalid input may be longer than any name.
+    // The subject is truncated, since a client may send an invalid name of any length.
     this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
   }
 }

@@ -20,7 +20,7 @@ const BASE_ROWS = 100
 interface OpenRun {
   /** The copy of the state to which the commands are applied. Undefined while the state is still being copied. */
   copy: DryRun | undefined
-  /** Number of commands so far. */
+  /** The number of commands that the client has sent in this dry run so far. */
   count: number
   rows: number
 }

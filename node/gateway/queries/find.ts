@@ -39,9 +39,9 @@ export interface SentFrame {
 }
 
 /**
- * The publisher's frame may be in the log more than once, since it is sent again after a lost link. Only one copy takes
- * effect, and the queues refer to that one. So the search ends where a queue has the message, unless there are streams:
- * each backfill frame, which backfills a group from its stream, puts the message into the log again.
+ * Answers the query `find`. The publisher's frame may be in the log more than once, since it is sent again after a lost
+ * link. Only one of these frames takes effect, and the queues refer to that one. So the search ends once a queue has
+ * the message, unless there are streams: each backfill of a stream group puts the message into the log again.
  *
  * `isVisible` filters the copies for a user with limited permissions. Such a user gets the topic only together with a
  * copy.
@@ -59,7 +59,7 @@ export async function findMessage(
   let isKnown = wasApplied(machine, session, sequence)
   const sessions = new Set([session])
   const framesIn = (entry: Entry) => framesOf(entry, sessions).filter((sent) => has(sent, sequence))
-  /** Returns the positions of the message in the entry, and notes how it was published. */
+  /** Returns the positions of the sought message in the entry, and records the message's topic and publish time. */
   const positionsIn = (entry: Entry) =>
     framesIn(entry).map(({ frame, first }) => {
       const position = messagePosition(frame, sequence - first)
@@ -177,7 +177,8 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
     const [kind, session] = [logHeader.kind(view, at), logHeader.session(view, at)]
     if (!kinds.includes(kind) || !sessions.has(session)) continue
     const first = logHeader.sequence(view, at)
-    // A leader proposes a schedule's run only after it has applied the previous one.
+    // Only a publisher's frame reports which outcomes it has seen. For a schedule, all earlier runs count as seen,
+    // since a leader proposes a run only after it has applied the previous one.
     const seen = isPublishKind(kind) ? logHeader.seen(view, at) : first - 1
     frames.push({
       session,

@@ -26,7 +26,7 @@ export async function listMessages(
   const unread = state === 'ready' ? unreadOf(machine, name, filter) : undefined
   if (unread !== undefined && isUnreadCursor(after)) return await listUnread(source, unread, [], most, after)
   const cursor = after === undefined ? undefined : (readCursor(after, state, 4) as unknown as ListCursor)
-  // One more message shows whether there is another page.
+  // Ask for one message more than the page holds, to find out whether there is another page.
   const listing = machine.queues.list(name, state, cursor, most + 1, filter)
   if (listing === undefined) return undefined
   const listed = await runInSlices(clock, listing)

@@ -110,8 +110,9 @@ export class Listings {
       if (oldestMs === undefined) selection.offer({ row: queue, key: keyOf(queue) })
       else groups.offer({ row: queue, key: -oldestMs })
     })
-    // At most `groups.total` groups can sort before the page. So the first `offset - groups.total` queues are certainly
-    // before the page, and need not be merged.
+    // Stream groups and other queues are sorted separately, and then merged by age. At most `groups.total` stream
+    // groups can sort before the requested page. So the first `offset - groups.total` other queues are certainly before
+    // that page, and need not be merged.
     const skipped = Math.min(selection.total, Math.max(0, offset - groups.total))
     const [queueRows, groupRows] = [selection.take(skipped), groups.take(0)].map((rows) => rows.map(({ row }) => row))
     const merged = await this.#mergeByAge(queueRows!, groupRows!, query.descending)
@@ -207,7 +208,7 @@ function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
   throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
 }
 
-/** The search is case-insensitive. */
+/** Returns a test of whether a name contains the string `search`, ignoring case. */
 function searching(search = ''): (name: string) => boolean {
   if (search === '') return () => true
   const wanted = search.toLowerCase()

@@ -6,8 +6,8 @@
  * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
  * search for a message ends at a frame in which its publisher says that it has seen the outcome.
  *
- * Each backfill frame, which backfills a group from its stream, puts a message into the log again, and a queue may have
- * a copy from each. So if there are streams, the scan goes on through all entries that may have backfill frames.
+ * Each backfill of a stream group puts a message into the log again, and a queue may have a copy from each. So if there
+ * are streams, the scan goes on through all entries that may have backfill frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'

@@ -21,7 +21,10 @@ export function cursorText(kind: string, numbers: readonly number[]): string {
   return [kind, ...numbers].join('_')
 }
 
-/** Returns the numbers of a cursor from `cursorText`, at least `count`. Throws MeshError Validation. */
+/**
+ * Parses a cursor that `cursorText` has encoded, and returns its numbers. Throws MeshError Validation if the cursor is
+ * of another kind, or has fewer than `count` numbers.
+ */
 export function readCursor(text: string, kind: string, count: number): number[] {
   const [found, ...rest] = text.split('_', count + 2 * limits.namedMessagesMax)
   const numbers = rest.map(Number)

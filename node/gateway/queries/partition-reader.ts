@@ -63,7 +63,8 @@ export class PartitionReader {
   /** The entries that are being read or fetched, so that repeated queries share one wait. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
   /**
-   * For each stream, the callbacks of its waiting readers. With `isOver`, a reader must stop waiting unconditionally.
+   * For each stream, the callbacks of its waiting readers. If a callback gets `isOver`, its reader must stop waiting
+   * even without new messages.
    */
   readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
 
@@ -221,7 +222,8 @@ export class PartitionReader {
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
         if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
-        // A view would keep its whole entry in memory, and one answer may draw on thousands of entries.
+        // Copy a message that is only a small part of its log entry. A view would keep the whole entry in memory, and
+        // one answer may draw on thousands of entries.
         const isSparse = entry !== undefined && SPARSE_FACTOR * count * message.message.length < entry.data.length
         messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
         addRange(ranges, partition, offset + i, 1)

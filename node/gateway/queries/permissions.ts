@@ -22,10 +22,10 @@ export class QueryPermissions {
       // Every client needs the machine version. The method `status` removes what the user may not see.
       case 'cluster':
         return
-      // This reveals nothing new: a publish that requires a matching queue tells the publisher the same.
+      // `isRouted` needs no permission, since a publish that requires a matching queue reveals the same.
       case 'isRouted':
         return
-      // The answer is filtered by the schedules' owners.
+      // `schedules` needs no permission, since its answer is filtered by the schedules' owners.
       case 'schedules':
         return
       // Only a user who can set a schedule may make the node search the calendar.
@@ -37,7 +37,7 @@ export class QueryPermissions {
       case 'dryRun':
         if (!session.may('queues')) session.require('manage')
         return
-      // The answer is filtered by the user's permissions.
+      // The following listings need no permission, since their answers are filtered by the user's permissions.
       case 'queues':
       case 'streams':
       case 'consumerGroups':
@@ -187,7 +187,10 @@ export class QueryPermissions {
     throw new MeshError('Forbidden', exclusiveMessagesText(queue))
   }
 
-  /** The error is the same as for a command on the queue, so AMQP clients get RESOURCE_LOCKED. */
+  /**
+   * Throws the error for a user who may not see the queue's stats. The error is the same as for a command on the queue,
+   * so AMQP clients get RESOURCE_LOCKED if the queue is exclusive to another session.
+   */
   #refuseStats(queue: string): never {
     this.#session.require('queues', queue)
     throw new MeshError('Precondition', `the queue '${queue}' is exclusive to another session`)

@@ -83,7 +83,7 @@ export interface StatusReport {
   status(): unknown
 }
 
-/** `NodeCore`: serves backups. */
+/** Serves backups and exports of definitions. The class `NodeCore` implements it. */
 export interface BackupProvider {
   /** Rejects with Forbidden if the user may not have a backup. */
   part(user: User, place: BackupCursor | undefined): Promise<BackupPart>
@@ -207,8 +207,8 @@ export class Queries implements QueryHandler {
   }
 
   /**
-   * Throws if the user lacks the permission. A query is checked again when it runs, since queues and permissions may
-   * change.
+   * Throws if the user does not have the permission for the query. A query is checked again when it runs, since queues
+   * and permissions may change.
    */
   #permissionsFor(session: ClientSession, query: Query): QueryPermissions {
     const permissions = new QueryPermissions(session, this.#replica.machine)
@@ -454,7 +454,10 @@ function* exchangeRows(machine: Machine, permissions: QueryPermissions, after = 
   }
 }
 
-/** A row has all streams of one group, so that a page ends between two groups. */
+/**
+ * Yields the rows of the query `consumerGroups`. A row has all streams of one Kafka or Redis group, so that no group is
+ * split across two pages of the listing.
+ */
 function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { name, after }: Query): Iterable<Listed> {
   for (const all of machine.consumerGroups.stats(after, name || undefined)) {
     const row = all.filter(({ group, stream }) => permissions.seesOffsets(group, stream))

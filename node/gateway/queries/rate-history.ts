@@ -165,7 +165,8 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
     waiting.unsettled += queue.unsettled
     waiting.delayed += queue.delayed
     if (last === undefined) return
-    // Both lists have the same order, except for deleted queues and for new ones at the end.
+    // Find this queue in the previous sample by scanning forward. Both samples list the queues in the same order,
+    // except for deleted queues and for new ones at the end.
     while (row < last.ids.length && last.ids[row] !== id) row++
     if (row === last.ids.length) return
     const [wasPublished, wasDelivered, wasSettled] = last.counters.slice(3 * row, 3 * row + 3) as [

@@ -143,7 +143,10 @@ export class StreamReads {
   }
 }
 
-/** Builds the answer to a read. `searched` lets the reader advance to `end`: no further message below it is wanted. */
+/**
+ * Builds the answer to a read of a stream. With `searched`, the answer tells the reader to skip ahead to
+ * `searched.end`, since the partition has no further wanted message below that offset.
+ */
 function pageOf(
   offsets: readonly number[],
   { messages, ranges }: PartitionPage,

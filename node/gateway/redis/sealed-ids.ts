@@ -27,8 +27,8 @@ const REMEMBERED_MAX = 65_536
  */
 const EXTRA_IDS = 64
 /**
- * Once a transaction carries this many ids of one stream, or ids for `BYTES_MAX` bytes of entries, it gets only
- * `EXTRA_IDS` ids for each further need.
+ * Once a Redis transaction carries this many ids of one stream, or ids for `BYTES_MAX` bytes of entries, it gets only
+ * `EXTRA_IDS` more ids each time that the machine asks for further ones.
  */
 const IDS_MAX = 30_000
 const BYTES_MAX = 2 * limits.returnedBytesMax
@@ -145,7 +145,7 @@ export class SealedReads {
   }
 
   #remember(segment: StreamSegment, id: bigint, offset: number): void {
-    // Dropping half at a time is cheaper than finding the first key of a Map again and again.
+    // A full cache drops its older half at once, which is cheaper than finding the first key of a Map again and again.
     if (this.#offsets.size >= REMEMBERED_MAX) {
       for (const key of [...this.#offsets.keys()].slice(0, REMEMBERED_MAX / 2)) this.#offsets.delete(key)
     }
@@ -153,7 +153,10 @@ export class SealedReads {
   }
 }
 
-/** The name of a segment begins with the id of its stream. */
+/**
+ * Returns the cache key for an entry id. The key begins with the id of the stream, which is the first part of the
+ * segment's name.
+ */
 function keyOf({ name }: StreamSegment, id: bigint): string {
   return `${name.slice(0, name.indexOf('-'))} ${id.toString(32)}`
 }

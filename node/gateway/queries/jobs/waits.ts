@@ -59,7 +59,10 @@ export class JobWaits {
   #cancelTick: (() => void) | undefined
   #cancelPause: (() => void) | undefined
 
-  /** `lacksMessages`: whether this node's log lacks queued messages, which a search would not find. */
+  /**
+   * `isMissingMessages` tells whether queued messages are missing from this node's log, so that a search would not find
+   * them.
+   */
   constructor(source: MessageSource, isMissingMessages: () => boolean) {
     this.#source = source
     this.#isMissingMessages = isMissingMessages
@@ -171,7 +174,7 @@ export class JobWaits {
   async #runSweeps(): Promise<void> {
     const { clock } = this.#source
     let startMs = clock.now()
-    // A Map is iterated in the order of insertion, including what is added meanwhile.
+    // This loop also runs the sweeps that are added meanwhile, since the iterator of a Map visits new entries too.
     for (const [queue, sweep] of this.#sweeps) {
       const { done } = await sweep.next()
       const workedMs = clock.now() - startMs

@@ -49,7 +49,8 @@ export async function locateUnread(
   if (ids.length === 0) return { messages }
   const sought = new Set(ids.map(jobKey))
   const sequences = new Set(ids.map(({ sequence }) => sequence))
-  // No message is older than its session.
+  // The scan can skip everything before the oldest publisher's session was opened, since no message is older than its
+  // session.
   const sinceIndex = Math.min(...ids.map(({ session }) => entryIndexOf(session)))
   const endMs = source.clock.now() + SEARCH_MS
   for await (const part of scan(source, view, after === undefined ? [DELAYED, 0, 0] : progressOf(after), sinceIndex)) {
