@@ -1,4 +1,7 @@
-/** The services of a node's core for its protocol adapters. They need no port, so simulated nodes use them too. */
+/**
+ * The services of a node's core for its protocol adapters. These services need no listening port, so simulated nodes
+ * use them too.
+ */
 import { connectWith } from '../client/index.ts'
 import { MeshError } from '../wire/errors.ts'
 import type { NodeContext } from './adapters/shared/host.ts'
@@ -10,7 +13,7 @@ import { publicFactsOf, sessionViewOf } from './session-view.ts'
 
 type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'hasCapacity'>
 
-/** `url` returns the node's URL, which is known only once the node listens. */
+/** Creates the services for the adapters. `url` returns the node's URL, which is known only once the node listens. */
 export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
   const { access, readiness, gateway, replica, space } = core
   const views = new WeakMap<object, SessionView>()

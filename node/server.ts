@@ -63,9 +63,9 @@ const generateLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
 
 /** Dependencies of a node that are not options. */
 export interface NodeExtras<List extends AdapterList> {
-  /** Default: the real file system. */
+  /** The file system. Default: the real one. */
   readonly files?: Files
-  /** Default: those of node/adapters/list.ts. */
+  /** The protocol adapters that the options can enable. Default: those of node/adapters/list.ts. */
   readonly adapters?: List
 }
 
@@ -294,7 +294,7 @@ export class Node {
     })
   }
 
-  /** Whether the node can take one more client. */
+  /** Whether the node can accept one more client. */
   #hasCapacity(): boolean {
     return this.#core.gateway.connections < this.config.connectionsMax && this.#descriptors.hasCapacity()
   }

@@ -10,8 +10,8 @@ import { inSlices, runInSlices } from './base/time-slice.ts'
 import type { NodeCore } from './core/core.ts'
 
 /**
- * A session may use a member for a name if its user has one of these permissions for the name. `owner` stands for the
- * session that the queue of this name is exclusive to.
+ * The permissions for each method of the view. A session may call a method for a name if its user has one of these
+ * permissions for that name. `owner` stands for the session that the queue of this name is exclusive to.
  */
 const viewPermissions: Readonly<Record<ViewMember, readonly (Permission | 'owner')[]>> = {
   queueInfo: ['queues', 'owner'],
@@ -74,7 +74,9 @@ export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: n
       each === 'owner' ? queues.ownerOf(name) === id : session.may(each, name),
     )
   }
-  /** Returns the session, or throws the reason why it may not read. */
+  /**
+   * Returns the session if it may call this method of the view for the name. Otherwise throws SessionLost or Forbidden.
+   */
   const check = (member: ViewMember, name: string) => {
     const session = gateway.session(id)
     if (session === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
@@ -106,7 +108,8 @@ export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: n
     queueInfo: lookup('queueInfo', queues.info),
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
     sharedQueueNames: async (prefix) => {
-      // A set, since the scan returns a queue twice if it is deleted and created again meanwhile.
+      // The names are collected in a set, since the scan returns a queue twice if it is deleted and created again
+      // meanwhile.
       const names = new Set<string>()
       const isWanted = (name: string) => name.startsWith(prefix) && queues.ownerOf(name) === undefined
       await inSlices(systemClock, queues.all(), ({ name }) => isWanted(name) && names.add(name))

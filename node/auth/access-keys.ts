@@ -30,15 +30,15 @@ export class AccessKeys {
     this.#accessKeySecret = accessKeySecret
   }
 
-  /** Generates a new access key. Throws MeshError Precondition if the node lacks the option `accessKeySecret`. */
+  /** Generates a new access key. Throws MeshError Precondition if the node option `accessKeySecret` is missing. */
   generate(): AccessKey {
     const id = this.#withCheck(PREFIX + lettersOf(randomBytes(RANDOM_CHARS)))
     return { id, secret: this.#derive(id) }
   }
 
   /**
-   * Derives the secret of an access key from its id. Throws MeshError Precondition if the node lacks the option
-   * `accessKeySecret`, or if the key was generated under another value of that option.
+   * Derives the secret of an access key from its id. Throws MeshError Precondition if the node option `accessKeySecret`
+   * is missing, or if the key was generated under another value of that option.
    */
   secretOf(id: string): string {
     const cached = this.#cache.get(id)

@@ -1,10 +1,10 @@
 /**
- * Authentication and authorization. The listeners and the gateway check every credential and every right (permission)
- * here. The state machine checks log frames by the same rules (`isAllowed`), so that all replicas decide alike.
+ * Authentication and authorization. The listeners and the gateway check every credential and every permission here. The
+ * state machine checks log frames by the same rules (`isAllowed`), so that all replicas decide alike.
  *
- * Users are part of the replicated state, and their rights are looked up on every check. So a change takes effect at
- * once, for open connections too. A token from the configuration grants all rights. While the node has no tokens and
- * the cluster has no users, every caller has all rights.
+ * Users are part of the replicated state, and their permissions are looked up on every check. So a change takes effect
+ * at once, for open connections too. A token from the configuration grants all permissions. While the node has no
+ * tokens and the cluster has no users, every caller has all permissions.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
@@ -35,7 +35,7 @@ export interface Credentials {
   readonly ticket?: string | undefined
 }
 
-/** An authenticated caller. Rights depend on the current cluster state: check them with `Access.may`. */
+/** An authenticated caller. Its permissions depend on the current cluster state: check them with `Access.may`. */
 export interface User {
   /** The name of a replicated user, who owns its sessions. Empty for other callers. */
   readonly name: string
@@ -97,7 +97,7 @@ export class Access {
   readonly #failureLog: FailedLoginLog | undefined
   #failed = 0
 
-  /** `tokens`: those of the configuration, without white space around them. */
+  /** `tokens` are the client tokens from the node's configuration, without white space around them. */
   constructor(tokens: readonly string[], options: AccessOptions = {}) {
     this.#tokens = tokens.map(digest)
     this.#ownToken = options.ownToken === undefined ? undefined : digest(options.ownToken)
@@ -128,7 +128,7 @@ export class Access {
 
   /**
    * Resolves with the user of these credentials. Rejects with MeshError: Unauthorized, or Overloaded if too many
-   * password checks are queued. `address` is the caller's.
+   * password checks are queued. `address` is the caller's IP address, for the login throttle and the audit log.
    */
   async authenticate(credentials: Credentials, address = ''): Promise<User> {
     const known = this.authenticateSync(credentials)
@@ -139,7 +139,7 @@ export class Access {
     const stored = this.#users.get(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
-    // The user may have changed meanwhile.
+    // The user may have been removed, or have got a new password, while the password was being checked.
     if (!isRight || this.#users.get(name)?.password !== stored) throw this.rejectLogin(credentials, address)
     return { name, kind: 'user', proof: stored }
   }
@@ -208,8 +208,8 @@ export class Access {
   }
 
   /**
-   * Whether the user has the right: for a topic, for the name of a queue, or for everything that a pattern matches.
-   * Without a subject: for any at all.
+   * Whether the user has the permission for `subject`, which is a topic, a queue name, or a pattern. For a pattern the
+   * permission must cover every matching name. Without a subject, the permission for any one name suffices.
    */
   may(user: User | undefined, permission: Permission, subject?: string): boolean {
     switch (user?.kind) {
@@ -224,12 +224,12 @@ export class Access {
     }
   }
 
-  /** Undefined: there is no such user. */
+  /** Returns the permissions of the user with this name, or undefined if there is no such user. */
   permissionsOf(name: string): Permissions | undefined {
     return this.#users.get(name)
   }
 
-  /** Throws MeshError Forbidden, which names the right, if the user does not have it. */
+  /** Throws MeshError Forbidden, which names the permission, if the user does not have that permission. */
   require(user: User, permission: Permission, subject?: string): void {
     if (!this.may(user, permission, subject))
       throw new MeshError('Forbidden', missingPermission(user.name, permission, subject))

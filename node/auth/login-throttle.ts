@@ -22,7 +22,10 @@ const BACKOFF_MS_MAX = 2_000
 const FORGET_MS = 15 * 60_000
 /** The maximum number of pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000
-/** Most distinct passwords that may be queued: per user and address, and per address. */
+/**
+ * The maximum numbers of distinct passwords that may wait for their check: for one pair of a user and an address, and
+ * for one address.
+ */
 const WAITING_PER_GUESSER_MAX = 4
 const WAITING_PER_ADDRESS_MAX = 256
 /** The maximum number of attempts that share one check. */
@@ -43,7 +46,7 @@ interface Guesser {
 
 export class LoginThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>
-  /** By user and address, least recently used first. */
+  /** The failed and queued logins of each pair of a user and an address, least recently used first. */
   readonly #guessers = new Map<string, Guesser>()
   /** The queued attempts of each address. */
   readonly #queues = new Map<string, (() => Promise<unknown>)[]>()

@@ -392,7 +392,7 @@ function splitOptions(
   return { base: Object.fromEntries(base) as z.infer<typeof schema>, adapters: Object.fromEntries(adapters) }
 }
 
-/** Members that accept only TLS must be dialed with `wss://`. */
+/** Changes the URLs of all members to `wss://`, since a member that accepts only TLS must be dialed with it. */
 function withTls(cluster: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, withScheme('wss', url)]))
 }

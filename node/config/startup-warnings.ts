@@ -54,7 +54,10 @@ export function unmountedVolume(
   return above.find((point) => !isMounted.has(point))
 }
 
-/** The second field of a line. A space in it is written as \040. */
+/**
+ * Returns the mount point in a line of a mount table such as /etc/fstab. It is the second field, in which a space is
+ * written as \040.
+ */
 function mountPointOf(line: string): string | undefined {
   const point = line.trim().split(/\s+/)[1]?.replaceAll('\\040', ' ')
   return point === undefined || point === '/' ? point : point.replace(/\/+$/, '')

@@ -411,7 +411,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.readiness.end()
     this.space.stop()
     this.gateway.shut('Connection', 'the node stops')
-    // The other members must not wait for the clients of a leader that has failed.
+    // A failed node closes its peer links first, so that the other members need not wait until its clients' sockets
+    // have closed before they elect a new leader.
     if (hasFailed) this.#leaveMesh()
     await this.gateway.stop()
     if (!hasFailed) await this.checkpointing.finish()

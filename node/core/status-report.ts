@@ -349,7 +349,7 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   }
 }
 
-/** Computes the lag for this many committed offsets in one step: about a millisecond. */
+/** The number of committed offsets whose consumer lag is computed in one step, which takes about a millisecond. */
 const STEP_OFFSETS = 1_000
 
 function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['consumerGroups'] {

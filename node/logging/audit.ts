@@ -30,8 +30,9 @@ export interface AdapterAudit {
   /** Logs a call that the adapter has rejected. */
   rejected(call: AdapterCall, code: string): void
   /**
-   * For a session that several connections share: the lines of the call's commands get its address. Returns the function
-   * that ends the call. With a code, that function logs a rejection, unless the cluster has rejected one of the commands.
+   * Marks the start of a call on a session that several connections share, so that the audit lines of the call's
+   * commands get the caller's address. Returns the function that ends the call. Given an error code, that function logs
+   * a rejection, unless the cluster has rejected one of the commands.
    */
   begin(call: AdapterCall): (code?: string) => void
 }
@@ -77,7 +78,10 @@ export class LineLimit {
   }
 }
 
-/** Expiries that are logged per minute, of lists and of streams each. Some programs give every reply a list with a TTL. */
+/**
+ * The maximum number of expired Redis lists, and of expired streams, that are logged per minute. The limit is needed
+ * because some programs create a list with a TTL for every reply.
+ */
 const EXPIRY_LINES_MAX = 120
 
 /** Logs the lists and streams that were deleted at the end of their TTLs, with the action of the same deletion by a client. */

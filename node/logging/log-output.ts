@@ -1,8 +1,7 @@
 /**
- * Writes the log lines of the process, synchronously where possible. A node never blocks on its log output:
- *
- *     the reader of a pipe or terminal does not read   up to 1 MiB of lines are buffered, later lines are dropped
- *     the volume is full, the reader or terminal is gone   lines are dropped
+ * Writes the log lines of the process, synchronously where possible. A node never blocks on its log output. While the
+ * reader of a pipe or terminal does not read, up to 1 MiB of lines are buffered, and later lines are dropped. If the
+ * volume is full, or the reader or terminal is gone, lines are dropped at once.
  *
  * Dropped lines are counted, and the count is logged when the output accepts lines again. standard-logger.ts formats
  * the lines.
@@ -60,7 +59,7 @@ export class LogOutput {
    */
   write(line: string, describeLoss: DescribeLoss): void {
     this.#describeLoss = describeLoss
-    // The output may have recovered.
+    // If lines were dropped, try the output again, since it may have recovered.
     if (this.#lost > 0) this.flush()
     const bytes = Buffer.from(line)
     if (this.#lost > 0) this.#lost += 1

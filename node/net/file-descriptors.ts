@@ -30,7 +30,7 @@ export function descriptorLimit(): number | undefined {
     const limits = readFileSync('/proc/self/limits', 'utf8')
     return toLimit(/^Max open files +(\S+)/m.exec(limits)?.[1])
   } catch {
-    // Not Linux, or no /proc.
+    // The system is not Linux or has no /proc, so the limit is read from Node's diagnostic report.
     return limitOfReport()
   }
 }
@@ -38,8 +38,8 @@ export function descriptorLimit(): number | undefined {
 /** Node's diagnostic report contains the limit on every Unix. */
 function limitOfReport(): number | undefined {
   const { report } = process
-  // Only later versions of Node have this field in their types. Without it, the report looks up the names of all
-  // connected hosts, and waits for them.
+  // Without `excludeNetwork`, the report looks up the names of all connected hosts, and waits for them. The cast is
+  // needed because only later versions of Node have that field in their types.
   const settings = report as typeof report & { excludeNetwork?: boolean }
   const { excludeNetwork } = settings
   try {

@@ -13,7 +13,10 @@ import { type ByteParts, joinParts } from '../../wire/collections/byte-parts.ts'
 
 /** The time that the other end has to answer a close, milliseconds. */
 const CLOSE_MS = 1_000
-/** RFC 6455 §5.5: a control frame carries 125 bytes, two of them the code. */
+/**
+ * The longest reason in a close frame. A control frame carries 125 bytes, two of which are the close code (RFC 6455
+ * §5.5).
+ */
 const CLOSE_REASON_BYTES_MAX = 123
 
 /** The throughput that is assumed for a slow link. */
@@ -169,7 +172,7 @@ export class WebFrameSocket implements FrameSocket {
     // The reason may quote text from the other end. A close frame holds 123 bytes, so the text is truncated, and
     // characters of more than one byte are replaced.
     this.#writer.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
-    // An end that does not answer the close gets no more time than this.
+    // Terminate the socket if the other end does not answer the close frame in time.
     setTimeout(() => this.terminate(), CLOSE_MS).unref()
   }
 

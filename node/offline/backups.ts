@@ -17,9 +17,9 @@ import { LevelStore } from '../storage/store/level-store.ts'
 export interface BackupVerification {
   /** False if the cluster runs a later release. Then only the checksums were verified. */
   readonly isStateVerified: boolean
-  /** Number of log entries that messages refer to, and that the backup lacks. */
+  /** The number of log entries that messages refer to, and that are missing from the backup. */
   readonly missingEntries: number
-  /** Number of pages of the segments of streams that the backup lacks. Absent if it lacks none. */
+  /** The number of pages of stream segments that are missing from the backup. Absent if none is missing. */
   readonly missingPages?: number
   /** Number of messages of streams that a single node had lost before it wrote them to a segment. Absent if there are none. */
   readonly lostMessages?: number

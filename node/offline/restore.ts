@@ -18,8 +18,9 @@ export interface RestoreNodeOptions {
 }
 
 /**
- * Call it once for each member, on its machine. The nodes then start from their directories as usual. Rejects if the file is
- * damaged; the directory is as before then.
+ * Creates the data directory of one member of a new cluster from a backup. Call it once for each member, on that
+ * member's machine. The nodes then start from their directories as usual. Rejects if the file is damaged, and then
+ * leaves the directory unchanged.
  */
 export function restoreNode({ file, id, cluster, dataDir }: RestoreNodeOptions): Promise<RestoreReport> {
   return restore({

@@ -10,7 +10,7 @@ import type { Mesh } from '../peers/mesh.ts'
 import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { ShutdownHandover } from './shutdown-handover.ts'
 
-/** `Requests`: handles the requests and replies that could not be sent. */
+/** Handles the requests and replies that could not be sent. The class `Requests` implements it. */
 export interface UnsentHandler {
   /** No link is available to the destination of this request. */
   unsentRequest(request: PeerRequest): void

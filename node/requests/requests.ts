@@ -143,7 +143,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (missing.length > 0) await this.#missingLinks.linked()
     const all = [...new Set([...nodes, ...missing])]
     await this.#handover.leave(all)
-    // Replies were forwarded until just now. They must arrive before the links close.
+    // This node has forwarded replies during the handover. The last stage is repeated, so that they arrive before the
+    // links close.
     this.#out.flush()
     await this.#handover.repeat(all)
   }
@@ -286,7 +287,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#finish({ requester, request, nonce: 0, message: null, code: 'Connection', error: problem })
   }
 
-  /** Tracks a responder that is already detached, since no further effect will report that. */
+  /**
+   * Starts to track a responder as absent if its session is already detached, since no further effect will report that.
+   */
   #watch(responder: number): void {
     const { machine } = this.#options.replica
     if (responder === 0 || machine.sessions.get(responder)?.attachment !== undefined) return

@@ -20,7 +20,7 @@ import type { ResponderPicker } from './responder-picker.ts'
  */
 const BEHIND_MS = 500
 
-/** `Requests`: routes replies to their requesters. */
+/** Routes replies to their requesters. The class `Requests` implements it. */
 export interface ReplySender {
   /** Sends the reply to the node that waits for it, which may be this one. */
   reply(node: string, reply: PeerReply): void

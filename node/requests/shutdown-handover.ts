@@ -60,7 +60,10 @@ export class ShutdownHandover {
     return this.#announce(nodes, 2)
   }
 
-  /** Handles another node's note. `settle` is called before the acknowledgement, to flush everything for that node. */
+  /**
+   * Handles a handover message from another node: the stage that it has reached, or its acknowledgement of this node's
+   * stage. `settle` is called before this node acknowledges a stage, to flush everything for that node.
+   */
   receive(from: string, { type, stage }: HandoverNote, settle: () => void): void {
     if (type === 'partingSeen') {
       if (stage === this.#own) this.#confirmed(from)

@@ -83,7 +83,8 @@ export class TestMesh implements AsyncDisposable {
     })
     const node = await clock.passUntil(MemoryNode.start(clock))
     if (!isTicking) throw new MeshError('Precondition', FAKE_TICKS)
-    // The state machine takes the time 0 for "unknown", as in the delivery time of a message.
+    // Advance the clock beyond 0, since the state machine treats the time 0 as "unknown", for example in the delivery
+    // time of a message.
     await clock.advance(1)
     clock.startWall()
     return new TestMesh(clock, node)

@@ -42,7 +42,8 @@ export class MemoryNode {
       // No other node and no client can fail, so failure detection may be slow.
       nodeGraceMs: HOUR_MS,
     })
-    // This is longer than the option allows. Each heartbeat ends the idle time that the test clock skips.
+    // The heartbeat interval is set after validation, since it is longer than the option allows. It must be long,
+    // because each heartbeat ends the idle time that the test clock skips.
     const config = { ...parsed, clientHeartbeatMs: 24 * HOUR_MS }
     const storage = await openStorage({
       files: new MemoryFiles(),
@@ -59,7 +60,8 @@ export class MemoryNode {
     const core = await makeCore(config, storage, clock)
     core.start()
     await core.readiness.ready()
-    // These poll the other members and the disk each second. Without them `advance` takes half the time.
+    // Stop the components that poll the other members and the disk each second. Without them `advance` takes half the
+    // time.
     for (const watch of [core.replacer, core.machineUpgrade, core.space]) watch.stop()
     return new MemoryNode(core, clock)
   }
@@ -96,7 +98,7 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     random: clock.random,
     generateClusterId: () => labelledClusterId(ID, ID),
     generateNonce: () => nonces.next(),
-    // The test runner reports the unhandled rejection.
+    // A fatal error of the node becomes an unhandled rejection, which the test runner reports.
     onFailed: (failure) => void Promise.reject(failure),
   })
 }

@@ -132,7 +132,8 @@ export class TestClock implements Clock {
         if (timer === undefined || timer.atMs > endMs) return resolve()
         this.#nowMs = Math.max(this.#nowMs, timer.atMs)
         if (!timer.isPeriodic) this.#activeMs = this.#nowMs
-        // Scheduled first, so that the run continues if the callback throws. The error is uncaught, as with any timer.
+        // The next step is scheduled before the timer fires, so that time keeps advancing if the timer's callback
+        // throws. That error is uncaught, as with any timer.
         inNextTurn(step)
         this.#fire(timer)
       }

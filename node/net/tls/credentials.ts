@@ -4,11 +4,11 @@ import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../../wire/errors.ts'
 import type { TlsConfig } from '../../config/config.ts'
 
-/** What Node's TLS functions take, in PEM. */
+/** The certificate, key and CAs in PEM, as options for Node's TLS functions. */
 export interface Credentials {
   readonly cert: string
   readonly key: string
-  /** Absent: the CAs that Node trusts. */
+  /** The trusted CAs. If absent, the CAs that Node trusts are used. */
   readonly ca?: string
 }
 
@@ -85,7 +85,7 @@ function certificatesIn(option: string, file: string, pem: string): X509Certific
   try {
     if (blocks.length > 0) return blocks.map((block) => new X509Certificate(block))
   } catch {
-    // Reported by the error below.
+    // A certificate that cannot be parsed gets the same error as a file without any certificate.
   }
   throw new MeshError('Validation', `${option}: ${file} holds no certificate in PEM`)
 }

@@ -42,7 +42,7 @@ export class TlsGate {
   /** Reads a new connection's first bytes, and starts TLS, or else serves or refuses the connection as plain text. */
   admit(socket: Socket): void {
     const close = () => socket.destroy()
-    // Unlike the socket's own timeout, this one does not start again with each byte.
+    // This timer limits the whole wait for the first record. The socket's own timeout would start again with each byte.
     const timer = setTimeout(close, this.#options.handshakeTimeoutMs).unref()
     socket.on('error', close).once('end', close)
     socket.once('close', () => clearTimeout(timer))

@@ -180,8 +180,8 @@ export class Broadcasts {
     if (from !== undefined) {
       const known = this.#received.get(from)
       const expected = known?.boot === boot ? known.count : 0
-      // A later batch has overtaken this one on a second link. This batch was reported as missed then, so it is
-      // dropped.
+      // Drop a batch that a later one has overtaken on a second link: the listeners were already told that they missed
+      // its messages.
       if (first < expected) return []
       if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
       this.#received.set(from, { boot, count: first + messages.length })

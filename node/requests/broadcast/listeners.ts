@@ -132,8 +132,8 @@ export class Listeners {
 }
 
 /**
- * Throws if the node's limit is reached, or if the user already holds as many as are still free. So one user always
- * leaves capacity for the others.
+ * Throws if the node's limit of listeners or patterns is reached, or if the user already holds as many of them as are
+ * still free. So one user always leaves capacity for the others.
  */
 function checkCapacity(what: string, used: number, most: number, user: string, own: number): void {
   if (used >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)
