@@ -69,8 +69,8 @@ class AmqpHandler implements ProtocolHandler {
   encodeRejection({ reason, message }: ConnectionRejection): Uint8Array {
     const { code: replyCode, replyText } = new AmqpError(reason === 'tls-required' ? 530 : 320, message)
     const writer = new FrameWriter(limits.frameBytesMax)
-    // Some clients show the reason only if they get `connection.start` first. It is left out when TLS is required,
-    // since the client would answer it with its password in plain text.
+    // Some clients show the reason for a rejection only if they get `connection.start` first. That method is left out
+    // when TLS is required, since the client would answer it with its password in plain text.
     if (reason !== 'tls-required') writer.method(0, startMethod(this.#serverProperties))
     writer.method(0, { name: 'connection.close', replyCode, replyText, classId: 0, methodId: 0 })
     return Buffer.concat(writer.take())

@@ -38,7 +38,7 @@ export interface ChannelFramesContext {
   addPendingBytes(bytes: number): void
 }
 
-/** The overhead in bytes that a pending method counts, in addition to its message's body and properties. */
+/** The bytes that each pending method adds to the connection's backpressure count, besides its message's size. */
 const METHOD_BYTES = 256
 
 export class ChannelFrames {
@@ -74,7 +74,7 @@ export class ChannelFrames {
     try {
       this.#reader.read(type, payload)
     } catch (error) {
-      // The reader uses the code 406 only for an oversized message. Its other errors are protocol violations.
+      // Count an oversized message for the metrics. Only that error of the command reader has the code 406.
       if (error instanceof AmqpError && error.code === 406) this.#channel?.countOversized?.()
       this.#context.fail(
         error,

@@ -29,7 +29,10 @@ export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'au
   readonly localReplies: LocalReplies
 }
 
-/** These methods may delete an exchange, also by auto-delete, or connect it to a headers exchange. */
+/**
+ * The methods after which the channel forgets the exchanges that it has published to. They may delete an exchange, also
+ * by auto-delete, or connect it to a headers exchange.
+ */
 const changingRoutes: ReadonlySet<Method['name']> = new Set([
   'exchange.declare',
   'exchange.delete',

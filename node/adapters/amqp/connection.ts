@@ -85,7 +85,7 @@ export class AmqpConnection {
   #isCloseReceived = false
   #released: Promise<void> | undefined
 
-  /** Takes a socket whose client has sent the protocol header. */
+  /** The client must already have sent the protocol header on this socket. */
   constructor(socket: Duplex, options: ConnectionOptions) {
     this.#options = options
     const { clock } = options
@@ -320,7 +320,7 @@ export class AmqpConnection {
         return
       case 'connection.update-secret':
         if (this.#agreement === undefined) return this.#negotiation.receive(method)
-        // The session keeps its original credentials, as it does for RabbitMQ's internal users.
+        // The new secret is ignored, as RabbitMQ does for its internal users. The session keeps its credentials.
         return this.#stream.send(0, { name: 'connection.update-secret-ok' })
       default:
         if (this.#agreement !== undefined)
@@ -364,7 +364,7 @@ export class AmqpConnection {
 
   #errorOf(reason: unknown): AmqpError {
     if (reason instanceof AmqpError) return reason
-    // The cluster cannot serve this client now. A retry may succeed.
+    // A MeshError means that the cluster cannot serve this client now. The code 320 invites it to reconnect.
     if (reason instanceof MeshError) return new AmqpError(320, reason.message, { cause: reason })
     this.#options.logger.error('an AMQP connection failed', { error: reason })
     return new AmqpError(541, 'internal error; see the log of the node', { cause: reason })

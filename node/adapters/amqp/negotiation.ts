@@ -16,7 +16,7 @@ export const FRAME_MAX = 128 * 1024
 const FRAME_MIN = 4096
 /** The heartbeat interval that the node proposes, seconds. */
 const HEARTBEAT_SECONDS = 60
-/** The limit for each of the three parts of a client's name. */
+/** A client's connection name, library name and library version are each truncated to this length. */
 const NAME_CHARS_MAX = 70
 
 /** The result of the handshake. */
@@ -99,7 +99,7 @@ export class Negotiation {
   #rejectLogin(error: unknown, mechanism: string): void {
     const isWrong = error instanceof MeshError && error.code === 'Unauthorized'
     if (!isWrong) return this.#callbacks.failed(error)
-    // Clients without this capability treat a close at this point as a protocol error.
+    // A client without `authentication_failure_close` treats `connection.close` during the login as a protocol error.
     if (!this.#can('authentication_failure_close')) return this.#callbacks.disconnect()
     const text = `Login was refused using authentication mechanism ${mechanism}`
     this.#callbacks.failed(new AmqpError(403, text, { cause: error }))
@@ -124,7 +124,7 @@ export class Negotiation {
         `negotiated frame_max = ${frameMax} is higher than the maximum allowed value (${FRAME_MAX})`,
       )
     }
-    // Zero means that the client has no limit of its own.
+    // A `channelMax` or `frameMax` of zero means that the client has no limit of its own.
     this.#channelMax = channelMax || CHANNEL_MAX
     this.#expected = 'connection.open'
     this.#callbacks.tuned({ frameMax: frameMax || FRAME_MAX, heartbeatSeconds: heartbeat })

@@ -33,7 +33,7 @@ export function textOfBytes(given: Uint8Array): string {
 }
 
 export function bytesOfText(text: string): Buffer {
-  // Every second part is an escape.
+  // After the split, the parts alternate between ordinary text and one escaped byte.
   const parts = text.split(escapes)
   return Buffer.concat(
     parts.map((part, i) => (i % 2 === 0 ? Buffer.from(part) : Buffer.of(part.codePointAt(0)! - FIRST_ESCAPE))),

@@ -29,7 +29,7 @@ export class AmqpError extends Error {
   get replyText(): string {
     const text = `${replyCodes[this.code].name} - ${this.message}`
     if (text.length * 3 <= TEXT_BYTES_MAX) return text
-    // The cut may be in the middle of a character.
+    // Truncating the reply text may split a UTF-8 character, whose remainder is then removed.
     return Buffer.from(text)
       .subarray(0, TEXT_BYTES_MAX)
       .toString()

@@ -84,7 +84,7 @@ export class FieldReader {
     while (this.#at < end) {
       const name = this.shortstr()
       const value = this.#value(depth)
-      // An assignment would set the prototype instead of a field.
+      // Assigning to the name `__proto__` would set the table's prototype instead of adding a field.
       if (name === '__proto__') Object.defineProperty(table, name, { value, enumerable: true, configurable: true })
       else table[name] = value
     }
@@ -207,7 +207,7 @@ function cutShort(): AmqpError {
   return new AmqpError(501, 'the fields are cut short')
 }
 
-/** Returns a number if a number can hold the value exactly. */
+/** Converts a bigint to a number if that loses no precision, and otherwise returns it unchanged. */
 function numberOr(value: bigint): number | bigint {
   return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER ? Number(value) : value
 }

@@ -89,7 +89,10 @@ interface Replacement {
   readonly write: (type: FieldType) => void
 }
 
-/** Copies the properties. `replace` gets the bytes of each, which are empty if the message does not have it. */
+/**
+ * Copies encoded properties, and calls `replace` for each property with its old bytes, which are empty if the message
+ * does not have it. If `replace` returns undefined, the property stays unchanged.
+ */
 function edit(
   bytes: Uint8Array,
   replace: (name: keyof Properties, old: Uint8Array) => Replacement | undefined,

@@ -89,7 +89,7 @@ function compile(source: string): RegExp | undefined {
   }
 }
 
-/** Takes the tokens up to the end of the current group from the stack, and returns the group's alternatives. */
+/** Pops the tokens of a regular expression up to the next unmatched `)`, and expands them into alternatives. */
 function expand(stack: string[]): string[] {
   const done: string[] = []
   let open = ['']

@@ -85,7 +85,7 @@ const HOST_SECTIONS = [
   'permissions',
   'topic_permissions',
 ] as const
-/** The sections that meshmq's own definitions have too. There, their items have no field `name`. */
+/** The sections that both RabbitMQ's and meshmq's definitions have. Only RabbitMQ's items have a field `name`. */
 const SHARED_SECTIONS = ['queues', 'exchanges', 'users']
 const VERSION_FIELDS = ['rabbit_version', 'rabbitmq_version']
 

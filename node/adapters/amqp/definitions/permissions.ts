@@ -105,7 +105,7 @@ function grantsIn(host: Host, user: string) {
   if (configure.filter(['amq.gen-a']).length > 0 && !allows(queues, 'amq.gen-a')) {
     omit(`it cannot declare server-named queues, which needs 'queues' for ${host.fullPattern('amq.#')}`)
   }
-  // The keys that the user may publish and bind on the `amq.topic` of `/`.
+  // The routing keys with which the user may publish to and bind from the exchange `amq.topic` of the host `/`.
   const keys = {
     write: writable.includes(TOPICS_EXCHANGE) ? ['#'] : [],
     read: read.filter([TOPICS_EXCHANGE]).length > 0 ? ['#'] : [],
@@ -140,13 +140,16 @@ function grantOf(host: Host, expressions: readonly Expression[], names: readonly
   const lists = expressions.map(({ patterns }) => patterns)
   const local = lists.reduce(intersect)
   const patterns = local.flatMap((pattern) => host.fullPattern(pattern) ?? [])
-  // The intersection is exact if it contains all patterns of one exact expression.
+  // The intersection of the expressions' patterns loses no name if it has all patterns of one exact expression.
   const isWhole = (each: Expression) => each.isExact && each.patterns.every((pattern) => local.includes(pattern))
   const isExact = patterns.length === local.length && expressions.some(isWhole)
   return { host, patterns, names: names.map((name) => host.namespace.fullName(name)), denied: [], isExact }
 }
 
-/** In `/`, `publish` stands for the names of exchanges and also for the routing keys on `amq.topic`. */
+/**
+ * Narrows a `publish` permission in the virtual host `/` to the routing keys that the user may use on `amq.topic`.
+ * There, this one permission covers both the names of exchanges and these routing keys.
+ */
 function withinKeys(publish: Grant, keys: readonly string[], omit: (reason: string) => void): Grant {
   const patterns = intersect(publish.patterns, keys)
   const isLost = (key: string) => !patterns.some((pattern) => covers(pattern, key))
@@ -176,7 +179,7 @@ interface Combined {
  */
 function combine(user: string, permission: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))
-  // A denial always wins, so a virtual host of which the user may use a part cannot be denied.
+  // A denied pattern overrides every allowed one, so a virtual host that the user may partly use cannot be denied.
   const isPartial = ({ host, patterns, names }: Grant) =>
     host.prefix !== undefined && closed.includes(allOf(host.prefix)) && patterns.length + names.length > 0
   const canDeny = !grants.some(isPartial) && closed.length < limits.permissionPatternsMax

@@ -41,7 +41,7 @@ interface Policy extends FilePolicy {
 
 export interface Overrides {
   readonly byPattern: ReadonlyMap<string, ChangeableSettings>
-  /** By the full name of the queue. */
+  /** The overrides for single queues, by the full name of the queue. */
   readonly byName: ReadonlyMap<string, ChangeableSettings>
   /** The full names of the queues whose delivery limit a policy removes. An override cannot unset a setting. */
   readonly unlimited: readonly string[]
@@ -163,8 +163,8 @@ function settingsOfPattern(host: Host, policy: Policy): ChangeableSettings {
 }
 
 /**
- * Returns the patterns within which the policy always wins. Reports an omission if queues that are declared later may
- * not get the policy.
+ * Returns the patterns of queue names for which no other policy takes precedence over this one. Reports an omission if
+ * queues that are declared later may not get the policy.
  */
 function patternsOf(
   host: Host,
@@ -227,8 +227,8 @@ function settingsWith(host: Host, table: Table): QueueSettings {
 }
 
 /**
- * Returns the settings of `wanted` that a policy can set and that differ from `present`. A changed length limit brings
- * its `overflow` with it.
+ * Returns the settings of `wanted` that a policy can set and that differ from `present`. If a length limit differs, the
+ * result also includes the setting `overflow`.
  */
 function changesOf(present: QueueSettings, wanted: QueueSettings): ChangeableSettings {
   const names = ['ttlMs', 'expiresMs', 'maxLength', 'maxBytes', 'overflow', 'maxAttempts', 'deadLetter'] as const

@@ -136,7 +136,7 @@ export class Topology {
     const isHashed = this.exchanges.get(namespace.fullName(source))?.kind === 'consistent-hash'
     // RabbitMQ accepts a weight with a sign.
     const key = isHashed ? binding.routing_key.replace(/^\+/, '') : binding.routing_key
-    // Each queue is bound to the default exchange by its name.
+    // The default exchange already routes to each queue by its name, and accepts no other binding.
     if (source === '')
       return type === 'queue' && key === destination ? undefined : 'the default exchange has no bindings'
     const from = sourceOf(namespace, source, key, binding.arguments)
@@ -160,7 +160,7 @@ export class Topology {
 
 const DIFFERS = 'it exists already with other settings, and keeps them'
 
-/** The retention of a stream with these arguments, as definitions have it. */
+/** Converts a stream's AMQP arguments to the `retention` field of meshmq's definitions. */
 export function definedRetention(table: Table): Stream['retention'] {
   const limits = retentionOf(table)
   return Object.keys(limits).length === 0 ? 'forever' : limits
@@ -190,7 +190,7 @@ function reservedProblem(name: string): string | undefined {
   return name.startsWith(RESERVED_EXCHANGES) ? `names that begin with '${RESERVED_EXCHANGES}' are reserved` : undefined
 }
 
-/** Reports the problem that `add` returns, or with which the adapter would reject the declaration. */
+/** Calls `add` to import an item. If it returns a problem or throws AmqpError, the item is reported as omitted. */
 function reporting(host: Host, kind: string, name: string, add: () => string | undefined): void {
   try {
     const problem = add()

@@ -114,9 +114,9 @@ function translateWithin(
 }
 
 /**
- * If an override for each queue that needs one would exceed the cluster's limit, these queues get the settings as their
- * own instead. That has the same effect, unless an override by pattern matches the queue, so those queues keep their
- * overrides.
+ * Keeps the import within the cluster's limit on overrides. If overrides for single queues would exceed the limit,
+ * their values are written into the queues' own settings instead. That has the same effect, unless an override by
+ * pattern matches the queue, so such a queue keeps its override.
  */
 function fitOverrides(all: readonly Overrides[], { settings: present = [] }: Definitions) {
   const byPattern = all.flatMap((each) => [...each.byPattern])

@@ -24,7 +24,7 @@ type User = NonNullable<Definitions['users']>[number]
 
 const DIGEST_BYTES = { sha256: 32, sha512: 64 } as const
 const PERMISSIONS = ['queues', 'publish', 'subscribe'] as const
-/** Every user may log in to the dashboard, which is what `management` allows. */
+/** The supported user tags. `management` needs no permission, since every user may log in to the dashboard. */
 const KNOWN_TAGS = ['administrator', 'monitoring', 'management']
 
 export interface UserContext {
@@ -55,7 +55,7 @@ export async function translateUsers(users: readonly FileUser[], context: UserCo
       omit(problem)
       continue
     }
-    // The client must keep answering heartbeats while a large file is translated.
+    // Yield to the event loop, so that the importing client keeps answering heartbeats during a large file.
     await setImmediate()
     const permissions = translatePermissions(name, hosts, prefixes)
     if (known === undefined) {

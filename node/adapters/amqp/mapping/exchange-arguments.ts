@@ -21,8 +21,9 @@ const kinds: ReadonlyMap<unknown, ExchangeKind> = new Map([
 ])
 
 /**
- * The values of `hash-property`. The cluster hashes only headers, so a publisher sends such a property as the
- * header `header` with its destination. The stored message does not get that header.
+ * The message properties that a consistent-hash exchange can hash (its argument `hash-property`). The cluster hashes
+ * only headers, so the adapter adds such a property to the headers for routing, under the name in `header`. The stored
+ * message does not get that header.
  */
 export const hashedProperties = [
   { argument: 'message_id', property: 'messageId', header: 'x-property-message-id' },
@@ -88,7 +89,7 @@ export function differenceOf(
     const [received, is] = [wanted, current].map((each) => each[field as 'type' | keyof typeof comparedFlags])
     if (received !== is) return inequivalent(argument, what, `'${received}'`, `'${is}'`)
   }
-  // RabbitMQ does not compare what an exchange hashes.
+  // As in RabbitMQ, two declarations may differ in the header or property that a consistent-hash exchange hashes.
   const names = ['x-delayed-type', 'alternate-exchange']
   const argument = names.find((name) => wanted.arguments[name] !== current.arguments[name])
   if (argument === undefined) return undefined

@@ -12,7 +12,7 @@ const DEPTH_MAX = 50
 export function headersOf(table: Table): Headers {
   const headers: Record<string, unknown> = {}
   for (const name of Object.keys(table)) {
-    // The SDK refuses this name, since it could replace the prototype of an object.
+    // The SDK refuses a header named `__proto__`, since it could replace the prototype of an object.
     if (name !== '__proto__') headers[name] = plainOf(table[name]!)
   }
   return headers
@@ -58,6 +58,6 @@ function objectOf(value: object, depth: number): Value {
   if (depth >= DEPTH_MAX) return jsonOf(value)
   if (Array.isArray(value)) return Array.from(value, (each) => fieldOf(each, depth + 1))
   if (Object.getPrototypeOf(value) === Object.prototype) return tableOf(value, depth + 1)
-  // A Map, a Set and the like.
+  // Any other object, such as a Map or a Set, is converted by way of JSON.
   return fieldOf(JSON.parse(jsonOf(value)), depth + 1)
 }

@@ -27,7 +27,7 @@ const SHORT_BYTES_MAX = 255
 /** Content encodings that leave the body unchanged. Some clients put the charset in this property. */
 const plainEncodings: ReadonlySet<string> = new Set(['identity', 'binary', '8bit', '7bit', 'utf-8', 'utf8', 'us-ascii'])
 
-/** Caches the stored form of the latest AMQP properties, since consecutive messages often have the same ones. */
+/** Caches the stored form of the last AMQP properties, since consecutive messages often have the same ones. */
 let cached: { readonly host: Namespace; readonly properties: Uint8Array; readonly kept: Uint8Array } | undefined
 
 /** Encodes the message for the cluster. Throws AmqpError, or MeshError `PayloadTooLarge`. */
@@ -51,7 +51,7 @@ function keptOf(host: Namespace, properties: Uint8Array): Uint8Array {
   const kept: Mutable<MessageProperties> & { [PROTOCOL]: Uint8Array } = { [PROTOCOL]: properties }
   if (contentType !== undefined && isPlain) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId
-  // The full name is stored, because an SDK handler passes `replyTo` to `client.queue`.
+  // The reply queue's full name is stored, because an SDK handler passes `replyTo` to `client.queue`.
   if (replyTo !== undefined) kept.replyTo = host.fullName(replyTo)
   if (values !== undefined && Object.keys(values).length > 0) kept.headers = values
   return encodeProperties(kept)
@@ -84,7 +84,7 @@ function converted(host: Namespace, { id, row }: Delivered): Content {
   return { properties: writeProperties(properties), body }
 }
 
-/** The SDK of release 0.1.0 could send any value in place of a string. */
+/** Returns the value if it fits an AMQP short string. The SDK of release 0.1.0 could send values of any type here. */
 function short(text: unknown): string | undefined {
   return typeof text === 'string' && Buffer.byteLength(text) <= SHORT_BYTES_MAX ? text : undefined
 }

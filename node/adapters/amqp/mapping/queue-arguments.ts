@@ -39,7 +39,7 @@ const PRIORITY_MAX = 255
 const ATTEMPTS_MAX = 10_000
 /** RabbitMQ 4 gives quorum queues this `x-delivery-limit`. */
 const USUAL_DELIVERY_LIMIT = 20
-/** RabbitMQ's limits for arguments of streams that have no effect here. */
+/** RabbitMQ's limits for a stream's segment size and filter size. These arguments are validated, but have no effect. */
 const SEGMENT_BYTES_MAX = 3_000_000_000
 const FILTER_BYTES = [16, 255] as const
 
@@ -151,7 +151,7 @@ function safeNumber(value: bigint): number {
   return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
 }
 
-/** A queue without a type takes the arguments of classic and of quorum queues. */
+/** Whether a queue of this type accepts the argument. Without a type, it accepts classic and quorum arguments. */
 function isFor(argument: Argument, type: Value | undefined): boolean {
   if (argument.type === undefined) return type !== 'stream' || argument.isForStreams === true
   if (argument.type === type) return true
@@ -214,8 +214,8 @@ export function checkEquivalence(
   wantedSettings: QueueSettings,
 ): void {
   const [current, wanted] = [currentSettings.amqp!, wantedSettings.amqp!]
-  // If a virtual host has adopted the queue, its stored arguments still name its dead-letter target as it was called in
-  // `/`. So the targets themselves are compared.
+  // A queue that was declared in `/` belongs to a virtual host once one with its prefix is added. Its stored arguments
+  // still name the dead-letter target as it was called in `/`, so the resolved targets are compared instead.
   const hasSameTarget = isDeepStrictEqual(adopted(host, currentSettings.deadLetter), wantedSettings.deadLetter)
   // An imported queue of its virtual host's default type may be redeclared without a type.
   const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
@@ -283,7 +283,10 @@ export function checkStream(host: Namespace, queue: string, stream: StreamCounts
   }
 }
 
-/** Rewrites a route to a queue's full name as one through the default exchange of its virtual host. */
+/**
+ * Rewrites a dead-letter route that names a queue of this virtual host by its full name. The result names the same
+ * queue through the virtual host's default exchange.
+ */
 function adopted(host: Namespace, route: QueueSettings['deadLetter']): QueueSettings['deadLetter'] {
   const isByName = typeof route === 'object' && 'exchange' in route && route.exchange === ''
   if (!isByName || route.key === undefined || host.prefix === undefined || !host.contains(route.key)) return route
@@ -340,7 +343,7 @@ function shown(value: AmqpDeclaration[string] | undefined): string {
   return value === undefined ? 'none' : `the value '${value}' of type '${typeName(value)}'`
 }
 
-/** RabbitMQ's name for the type that such a value has in most clients. */
+/** Returns RabbitMQ's name for the field type with which most clients would send this value, for error texts. */
 function typeName(value: Value): string {
   if (value === null) return 'void'
   if (typeof value === 'string') return 'longstr'

@@ -18,7 +18,8 @@ export function encodeKey(key: string): string {
 
 /** Returns the keys in the header `CC` or `BCC`. Values of other types are ignored, as RabbitMQ does. */
 export function keysOfList(values: readonly Value[]): string[] {
-  // Bytes that are valid UTF-8 must have been sent as a byte array and not as a string, so they are ignored.
+  // The decoder returns a string as bytes only if it is not UTF-8. So bytes that are valid UTF-8 were sent as a byte
+  // array, which is no routing key.
   return values.flatMap((value) => {
     const key = keyOfValue(value)
     return typeof key === 'string' && (key === value || hasEscapes(key)) ? [key] : []
@@ -26,14 +27,15 @@ export function keysOfList(values: readonly Value[]): string[] {
 }
 
 /**
- * A key in a table is decoded as bytes if it is not UTF-8. Returns it as an escaped string, and other values unchanged.
+ * Converts a routing key in a field table to the cluster's form. A key that is not UTF-8 was decoded as bytes, and
+ * becomes an escaped string. Other values are returned unchanged.
  */
 export function keyOfValue(value: Value): Value {
-  // One byte above the limit is enough for the later length check to fail.
+  // An overlong key is cut to one byte above the limit, which is enough for the later length check to fail.
   return value instanceof Uint8Array ? textOfBytes(value.subarray(0, limits.nameBytesMax + 1)) : value
 }
 
-/** Returns a key as a value of a table. */
+/** Converts a routing key to a value for a field table: bytes if the key has escapes, and otherwise the string. */
 export function valueOfKey(key: string): string | Uint8Array {
   return hasEscapes(key) ? bytesOfText(key) : key
 }

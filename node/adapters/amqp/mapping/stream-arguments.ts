@@ -25,7 +25,10 @@ export function isStream(declared: Table | undefined): boolean {
   return declared?.['x-queue-type'] === 'stream'
 }
 
-/** The arguments must be valid. A stream always keeps its newest messages, so a limit of 0 bytes is the same as 1. */
+/**
+ * Converts a stream's validated arguments to its retention limits. A stream always keeps its newest messages, so a
+ * limit of 0 bytes is the same as 1.
+ */
 export function retentionOf(declared: AmqpDeclaration | Table): RetentionLimits {
   const ageMs = intervalOf(declared['x-max-age'])
   const bytes = declared['x-max-length-bytes']
@@ -66,7 +69,7 @@ function startOf(value: Value, nowMs: number): StreamStart | undefined {
   return intervalMs === undefined ? undefined : { timeMs: nowMs - intervalMs }
 }
 
-/** Values of other types than strings are ignored, as RabbitMQ does. */
+/** Builds a consumer's message filter from `x-stream-filter`. As in RabbitMQ, only string values count. */
 function filterOf({ 'x-stream-filter': given, 'x-stream-match-unfiltered': unfiltered }: Table) {
   const values = new Set([given].flat().filter((each) => typeof each === 'string'))
   if (values.size === 0) return undefined

@@ -44,7 +44,7 @@ export function withDeadLetterRecords(
   return expiration === undefined ? edited : editProperties(edited, { expiration: undefined })
 }
 
-/** `keys` are the publisher's `CC` keys. */
+/** Builds one entry of the header `x-death`. `keys` are the routing keys in the publisher's `CC` header. */
 function rowOf(
   host: Namespace,
   death: DeadLetterNotice,

@@ -36,7 +36,8 @@ export class Confirms {
     while (this.#ahead.delete(this.#firstPending)) this.#firstPending++
     const stored = this.#stored
     this.#stored = []
-    // Rejected publishes in this range have already had their `basic.nack`.
+    // One `basic.ack` confirms all publishes below the first pending one. Rejected publishes among them have already
+    // had their `basic.nack`.
     const covered = stored.filter((publish) => publish < this.#firstPending)
     if (covered.length > 0)
       this.#ack(

@@ -186,7 +186,7 @@ export class Consumers {
     // The deliveries that are still open came from `basic.get`, or from consumers that the client had cancelled.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
     await this.#raw.settled()
-    // The limit is removed, since the next channel may get the same number.
+    // The channel's prefetch limit is removed, since a later channel may reuse the channel number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
@@ -231,8 +231,8 @@ export class Consumers {
   }
 
   /**
-   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden queue they are
-   * empty, so that the cluster rejects and audits the attempt to consume.
+   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden queue it returns
+   * empty settings, so that the attempt to consume reaches the cluster, which rejects and audits it.
    */
   async #awaitSettings(queue: string): Promise<QueueSettings | StreamCounts> {
     const name = this.#context.host.fullName(queue)
@@ -260,7 +260,10 @@ export class Consumers {
     return this.#view.queueInfo(name) ?? {}
   }
 
-  /** Rejects with AmqpError. A missing permission takes precedence, since any other error reveals the queue. */
+  /**
+   * Validates the options of `basic.consume`, and rejects with AmqpError. A missing permission is reported first, since
+   * any other error would reveal that the queue exists.
+   */
   async #readOptions(
     queue: string,
     settings: QueueSettings,
@@ -304,7 +307,8 @@ export class Consumers {
     const deliveryTag = ++this.#lastTag
     if (!noAck) this.#track(deliveryTag, delivery, ackTimeoutMs)
     else if (!this.#context.isCongested) delivery.end(accepted)
-    // The delayed acknowledgement keeps the prefetch full until the client has caught up.
+    // In no-ack mode, a slow client's delivery is acknowledged only once its socket drains. So the prefetch stays full,
+    // and the cluster sends no more until then.
     else this.#context.onDrain(() => delivery.end(accepted))
     return { deliveryTag, redelivered: delivery.attempt > 1 }
   }
@@ -330,7 +334,7 @@ export class Consumers {
   #receiveLocalReplies(consumerTag: string, address: string): void {
     let isSlow = false
     this.#replies.begin((reply) => {
-      // Once a client is slow, all further replies go through its queue, so that they stay in order.
+      // Once a requester is slow, all further direct replies go through its reply queue, so that they stay in order.
       isSlow ||= this.#context.isCongested
       if (isSlow) return false
       const fields = {

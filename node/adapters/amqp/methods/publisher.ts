@@ -171,8 +171,9 @@ export class Publisher {
   }
 
   /**
-   * Whether the destination of a message to this exchange must include its headers. If needed headers are missing, the
-   * message is sent again, and later methods overtake it. That happens only if another channel has changed the route.
+   * Whether routing through this exchange needs the message's headers, which must then be sent with its destination. If
+   * the answer is wrongly false, the message is sent again with them, and later methods overtake it. That happens only
+   * if another channel has changed the route.
    */
   #needsHeaders(exchange: string): boolean {
     return this.#known.get(exchange) ?? this.#publicFacts.mayReachHeaders(this.#context.host.fullName(exchange))
@@ -195,7 +196,7 @@ export class Publisher {
         this.#learn(exchange, true)
         return await this.#store(publication, true)
       }
-      // A stream has replaced the queue that the replica knew.
+      // The message was addressed to a queue by name, but a stream has replaced that queue. Send it again.
       if (exchange === '' && hasCode(error, 'NotFound') && this.#isStream(method.routingKey)) {
         return await this.#store(publication, withHeaders)
       }
@@ -273,7 +274,7 @@ export class Publisher {
       : undefined
   }
 
-  /** The properties that consumers get. */
+  /** Returns the properties that consumers get: without `BCC`, and with the real address for direct reply-to. */
   #forwarded(bytes: Uint8Array, { headers, replyTo }: Properties): Uint8Array {
     const visible = headers !== undefined && 'BCC' in headers ? editHeaders(bytes, { BCC: undefined }) : bytes
     if (replyTo !== REPLY_TO) return visible

@@ -69,7 +69,7 @@ export class Queues {
 
   async declare(method: Methods['queue.declare']): Promise<Method> {
     const given = method.queue.replaceAll(/[\r\n]/g, '')
-    // Some frameworks declare the pseudo-queue at their start. RabbitMQ reports one consumer for it.
+    // Some frameworks declare the pseudo-queue of direct reply-to at their start. RabbitMQ reports one consumer for it.
     if (given === REPLY_TO) return { name: 'queue.declare-ok', queue: given, messageCount: 0, consumerCount: 1 }
     // Responders declare a reply address to check whether the requester is still connected.
     const isPassive = method.passive || isReplyAddress(given)
@@ -121,7 +121,7 @@ export class Queues {
 
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
     const queue = this.resolve(name)
-    // The two commands are applied back to back, so the count is the number of deleted messages.
+    // `countQueue` and `deleteQueue` are applied back to back, so the count is the number of deleted messages.
     const counting = this.#count(queue).catch((error: unknown) => {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
@@ -203,7 +203,7 @@ export class Queues {
 
   /** Throws AmqpError if the queue or stream differs from `wanted` in a way that AMQP clients can see. */
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
-    // Rejects if the queue belongs to another connection.
+    // Counting the queue's messages serves as a check here: it rejects if the queue is exclusive to another connection.
     await this.#counts(queue)
     const stream = this.#view.streamCounts(this.#host.fullName(queue))
     if (stream !== undefined && wanted.exclusive) throw locked(this.#host, queue)
@@ -225,8 +225,8 @@ export class Queues {
   /** The counts reflect all earlier methods of the connection. Throws AmqpError 404 or 405. */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
-    // The replica's counts are preferred, because the command counts before messages are dispatched to consumers. The
-    // command's counts are the fallback if the queue has been deleted since.
+    // The replica's counts are preferred, because the command `countQueue` counts before messages are dispatched to
+    // consumers. The command's counts are the fallback if the queue has been deleted since.
     return this.#view.queueStats(this.#host.fullName(queue)) ?? counted
   }
 

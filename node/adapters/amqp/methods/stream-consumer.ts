@@ -17,10 +17,7 @@ import type { BufferHolder, StreamBuffers } from './stream-buffers.ts'
 import type { StreamMessage, StreamReader } from './stream-reader.ts'
 import type { StreamRegistration } from './stream-registration.ts'
 
-/**
- * The number is limited because each consumer has a pending query, and a session may have only a limited number of
- * those.
- */
+/** Each stream consumer has a pending query, and a session may have only a limited number of pending queries. */
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
 /** How often a consumer that cannot be sent messages checks that its stream still exists, milliseconds. */
 const CHECK_MS = 1_000
@@ -148,7 +145,7 @@ export class StreamConsumer implements BufferHolder {
           await this.#pause(checkAtMs - clock.now())
           continue
         } else await this.#reader.check()
-        // Registering is tried again, since the consumer may have begun before the cluster was upgraded to support it.
+        // Retry the consumer's registration with the cluster, which may have been upgraded to support it meanwhile.
         if (!this.#isOver) await this.#callbacks.registration.add()
         checkAtMs = clock.now() + CHECK_MS
       } catch (error) {

@@ -29,8 +29,8 @@ export interface StreamMessage {
 }
 
 /**
- * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The replica
- * has applied the command.
+ * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The lookup
+ * needs no wait, since the replica has already applied the failed command.
  */
 export function streamBehind(view: SessionView, name: string, error: unknown): StreamCounts | undefined {
   return hasCode(error, 'NotFound') ? view.streamCounts(name) : undefined
@@ -89,7 +89,7 @@ export class StreamReader {
     }
   }
 
-  /** Returns the next messages, or none after a while. Rejects with AmqpError 406 if they are removed or lost. */
+  /** Returns the next messages, or none after `WAIT_MS`. Rejects with AmqpError 406 if they are removed or lost. */
   async next(): Promise<StreamMessage[]> {
     const page = await this.#page(WAIT_MS)
     if (page.gap !== undefined) throw this.#gapError(page.gap, await this.#isRemoved(page.gap))
@@ -143,7 +143,7 @@ export class StreamReader {
     return page.isAtEnd === undefined ? messages : messages.filter(({ row }) => row.message.length > 0)
   }
 
-  /** Whether the retention has caused the gap. Otherwise all nodes have lost its messages. */
+  /** Whether retention has removed the messages of this gap in the offsets. Otherwise all nodes have lost them. */
   async #isRemoved([partition, offset]: OffsetRange): Promise<boolean> {
     return offset < ((await this.#view.streamInfo(this.name)).partitions[partition]?.first ?? 0)
   }

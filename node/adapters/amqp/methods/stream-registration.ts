@@ -6,7 +6,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 
-/** The last reader number that each connection has used. */
+/** The last number that each connection has used to identify a stream consumer in its registration. */
 const lastNumbers = new WeakMap<object, number>()
 
 export interface StreamRegistration {
@@ -14,7 +14,10 @@ export interface StreamRegistration {
   remove(): void
 }
 
-/** Reader numbers are unique for each `connection`, since all its channels share one session. */
+/**
+ * Creates the registration of one stream consumer. Its number is unique within `connection`, since all channels of a
+ * connection share one session.
+ */
 export function streamRegistration(
   connection: object,
   raw: RawClient,

@@ -46,7 +46,10 @@ export class AmqpTransaction {
     this.#published.push(detached(publication))
   }
 
-  /** Throws AmqpError 406 if the acknowledgements exceed the size limit. `rollBack` then returns the deliveries. */
+  /**
+   * Buffers settlements until the commit. Throws AmqpError 406 if the transaction then exceeds its size limit. The
+   * deliveries are buffered even then, so that `rollBack` restores them.
+   */
   settle(deliveries: readonly Tagged<OpenDelivery>[], settlement: AmqpSettlement): void {
     for (const taken of deliveries) this.#settled.push({ taken, settlement })
     if (settlement === 'ack') this.#acks += deliveries.length
