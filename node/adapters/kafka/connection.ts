@@ -114,7 +114,7 @@ export class KafkaConnection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.#services.host
     if (bytes <= LARGE_BYTES || this.#stop.signal.aborted) return true
-    // The previous request may wait for a long time, and this request must not hold the budget meanwhile.
+    // A large request reserves no memory budget while the previous request is running, which may take a long time.
     if (this.#isBusy) {
       this.#socket.pause('busy')
       return false
@@ -142,7 +142,7 @@ export class KafkaConnection {
     const admitNext = () => {
       if (!isAdmitted) this.#isBusy = false
       isAdmitted = true
-      // Resume later, because the frame reader may still be inside its call for this frame.
+      // Reading resumes in a microtask, because the frame reader may still be inside its callback for this request.
       queueMicrotask(() => this.#socket.resume('busy'))
     }
     this.#arrivingBytes = 0

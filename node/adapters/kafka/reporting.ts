@@ -18,7 +18,8 @@ const errorCodes: Partial<Record<Code, ErrorCode>> = {
 }
 
 /**
- * The audit actions of the administrative requests. Other requests count as routine, since clients retry them forever.
+ * The names of the administrative requests in the audit log. Rejections of other requests are audited as routine, since
+ * clients retry those requests forever.
  */
 const actions: Partial<Record<ApiName, string>> = {
   CreateTopics: 'declareStream',

@@ -7,10 +7,11 @@ import type { Api, ApiName, Request, Response } from './types.ts'
 const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]))
 
 /**
- * The most array elements in a request: ten times a cluster's limit on partitions, and equal to that on Kafka groups.
+ * The most array elements in a request. It is ten times the most partitions that a cluster may have, and equal to the
+ * most Kafka groups.
  */
 const ELEMENTS_MAX = 10_000
-/** A higher total for requests with a nested list in each topic or group. The elements of these lists are cheap. */
+/** Replaces `ELEMENTS_MAX` as the total for requests with a list in each topic or group, whose elements are cheap. */
 const NESTED_ELEMENTS_MAX = 100_000
 const NESTED: readonly ApiName[] = [
   'CreateTopics',

@@ -111,7 +111,7 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
     : requested
   const command = {
     ...({ type: 'joinConsumerGroup', ...identity, client, host: context.address } as const),
-    // A heartbeat reaches the state machine only with the node's next report, so allow for that delay.
+    // Nodes report their members' heartbeats to the state machine at intervals, so the timeout allows for that delay.
     sessionTimeoutMs: sessionTimeoutMs + HEARTBEAT_REPORT_MS,
     rebalanceTimeoutMs: Math.min(rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs, limits.delayMsMax),
     protocolType: request.protocolType,

@@ -129,7 +129,7 @@ class PartitionFetch {
   readonly #isCommitted: boolean
   readonly #batches = new BatchWriter()
   #offsets: PartitionOffsets | undefined
-  /** Where the next read begins, and the offset after the last batch. */
+  /** The offset at which the next read begins. `#sentEnd` is the offset after the last record batch in the response. */
   #offset: number
   #sentEnd: number
   #changes = -1
@@ -146,7 +146,7 @@ class PartitionFetch {
   async open(findById: ReturnType<typeof topicFinder>): Promise<void> {
     const [context, { partition }] = [this.#context, this.#wanted]
     try {
-      // @platformatic/kafka 1.x sends the topic's id here, even in versions in which the field is the topic's name.
+      // @platformatic/kafka 1.x sends the topic's id even in the versions of Fetch that expect the topic's name.
       if (UUID.test(this.#topic) && context.host.publicFacts.kindOf(this.#topic) === undefined) {
         const found = await findById(this.#topic.replaceAll('-', '')).catch(() => undefined)
         this.#topic = found?.[0] ?? this.#topic
@@ -215,7 +215,7 @@ class PartitionFetch {
     const most = Math.min(partitionMaxBytes, batches.size + budget.left)
     const visitor: Parameters<typeof visitPage>[2] = {
       page: (messages) => {
-        // Preallocate the buffer. Not for a single record, which may be far above the limit and then is not added.
+        // Preallocate the response's buffer, but not for a single record, which may be too large to be added at all.
         const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
         if (messages.length > 1) batches.expect(Math.max(0, Math.min(bytes, most - batches.size)))
       },

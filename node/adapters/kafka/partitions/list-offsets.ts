@@ -44,7 +44,7 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
   for (const { name, partitions } of topics) {
     const results = []
     for (const { partitionIndex, timestamp } of partitions) {
-      // Retention may remove the records during the search. This code makes the client repeat the request.
+      // Retention may remove records during the search. NOT_LEADER_OR_FOLLOWER makes the client repeat the request.
       const errors = { ...readErrors, OffsetGone: Code.notLeaderOrFollower }
       results.push({ partitionIndex, ...(await attempt(() => find(name, partitionIndex, timestamp), errors)) })
     }

@@ -84,7 +84,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
     }
     storing.push({ name, answers })
   }
-  // All batches have their positions in the session's order now, so the next request cannot overtake them.
+  // All record batches have been passed to the session in order, so the next request cannot overtake them.
   context.admitNext()
   const responses = await Promise.all(
     storing.map(async ({ name, answers }) => ({ name, partitionResponses: await Promise.all(answers) })),
@@ -132,7 +132,8 @@ async function store(
     throw new KafkaError(Code.transactionalIdAuthorizationFailed, 'a transactional batch needs a transactional id')
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
-  // Charge the maximum first, and refund it on success: a batch that fails may have cost as much as the largest one.
+  // Charge the request's budgets for the largest possible batch, and refund the excess after the conversion. A batch
+  // whose conversion fails may have cost that much.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
   const frame = frameOf(batch, stream, partition, hasAppendTime, configs)

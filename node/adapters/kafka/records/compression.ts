@@ -52,7 +52,7 @@ function fromSnappy(bytes: Buffer): Buffer {
   const blocks: Buffer[] = []
   if (bytes.subarray(0, SNAPPY_FRAMING.length).equals(SNAPPY_FRAMING)) {
     const from = new ByteReader(bytes)
-    // Two version numbers follow.
+    // Skip the magic bytes of the snappy framing, and the two version numbers that follow them.
     from.skip(SNAPPY_FRAMING.length + 8)
     while (from.left > 0) blocks.push(from.take(from.int(4)))
   } else blocks.push(bytes)

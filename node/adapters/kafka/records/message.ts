@@ -30,7 +30,7 @@ const HASH_PREFIX = 'sha256:'
 const PROPERTIES_START = Buffer.from(
   encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
 )
-/** In these bytes, the offset of the number of fields, and the offset after the name `kafka`. */
+/** Offsets in `PROPERTIES_START`: that of the number of fields, and (`NAME_END`) that after the name `kafka`. */
 const FIELD_COUNT_AT = 2
 const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 const NO_HEADERS = Buffer.of(0)

@@ -27,7 +27,7 @@ export type CreateTopic = (
   options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
 ) => Promise<void>
 
-/** Returns the function that creates topics for one request. It sends at most as many commands as topics can exist. */
+/** Returns the function that creates topics for one request, which may attempt up to `limits.partitionsMax` topics. */
 export function topicCreator({ raw, host }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
@@ -54,7 +54,8 @@ function declarationOf(stream: string, configs: Configs) {
  */
 export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
   if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name)) return
-  // Ignore errors, because a consumer needs its metadata even without a quorum. The next request tries again.
+  // Failing to add the binding is ignored, since a consumer needs metadata even without a quorum. The next request
+  // tries again.
   await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
 }
 

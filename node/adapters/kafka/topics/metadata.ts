@@ -114,7 +114,7 @@ async function streamNamed(
   if (create !== undefined && view.streamMetadata(name) === undefined) {
     await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
-      // Log the reason, because the response has no field for it.
+      // Log why the topic was not created, because the Metadata response has no field for the reason.
       context.warn('cannot create a topic at its first use', { topic, error: (error as Error).message })
       throw error
     })

@@ -126,7 +126,8 @@ export function streamSettingsOf(configs: Configs): { retention: RetentionLimits
 }
 
 /**
- * Returns the stream settings for which these configs only have Kafka's defaults, which another protocol may override.
+ * Names the stream settings that come from Kafka's defaults and not from these configs. A declaration through another
+ * protocol may override those settings.
  */
 export function defaultsOf(configs: Configs): ProtocolDefaults {
   const protocol = Protocol.kafka
