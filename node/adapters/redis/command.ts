@@ -67,7 +67,7 @@ export interface Request {
 /** Builds a command's reply once its operations have their results. It may throw an error reply. */
 export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
 
-/** An element that the current transaction pushes, with the number of its message in the frame. */
+/** A list element that the current Redis transaction pushes, with the index of its message in the frame. */
 export interface PushedElement {
   readonly number: number
   readonly message: Uint8Array
@@ -99,8 +99,8 @@ export interface Plan {
   /** Call it if the command reads the stream's entries without a group (stream-registrations.ts). */
   registerReader(name: string): void
   /**
-   * Predicts the key's content at the moment when the command runs, and adds the condition that makes the prediction
-   * safe.
+   * Predicts the key's content at the moment when the command runs. It adds a condition to the plan, so that the
+   * command is planned again if the prediction turns out wrong.
    */
   current(name: string): Promise<Current>
   /**
@@ -125,7 +125,7 @@ interface CommandInfo {
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
 
-/** For a command that writes one key, which is its first argument. */
+/** The `keys` and `flags` of a command that writes one key, which is its first argument. */
 export const writing = { keys: [1, 1], flags: ['write'] } as const
 
 /**

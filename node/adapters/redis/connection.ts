@@ -173,7 +173,10 @@ export class RedisConnection implements Connection {
     if (this.#running === undefined) this.#socket.end()
   }
 
-  /** The client decides how long a stall lasts, so its large request must release the node's shared budget. */
+  /**
+   * Called when a command blocks or the client stops reading its replies. The client decides how long that lasts, so a
+   * large request that waits to be run must release its share of the node's memory budget.
+   */
   #stall(stall: Stall): void {
     if (this.#large === 'waiting') this.#releaseBudget()
     if (!this.login.isNeeded) this.#socket.setStall(stall)

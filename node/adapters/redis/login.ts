@@ -26,7 +26,7 @@ export class ConnectionLogin {
   readonly #onLost: () => void
   #client: Client | undefined
   #raw: RawClient | undefined
-  /** Settles when the latest attempt to log in has ended. */
+  /** Settles when the most recent attempt to log in has ended. */
   #attempt: Promise<unknown> | undefined
   #cancelTimer = () => {}
 

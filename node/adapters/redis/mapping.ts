@@ -50,7 +50,7 @@ export function messageOfFields(fields: Fields, first = 0): Uint8Array {
   return message.subarray(0, at)
 }
 
-/** A loop is faster than the native call for a few bytes. */
+/** Whether the bytes are valid UTF-8. For a few ASCII bytes, a loop is faster than Node's `isUtf8`. */
 function isText(bytes: Uint8Array): boolean {
   let bits = bytes.length > 16 ? 0x80 : 0
   for (let i = 0; i < bytes.length && bits < 0x80; i++) bits |= bytes[i]!

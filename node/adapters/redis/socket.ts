@@ -1,8 +1,8 @@
 /**
- * The socket of a Redis client, and its flow control. The socket normally stops reading while the parser is held. But
- * it keeps reading while the connection is stalled, for two reasons: a client may write a whole pipeline before it
- * reads any reply, and only reading reveals that a blocked client has disconnected. That input is buffered unparsed, up
- * to a limit.
+ * The socket of a Redis client, and its flow control. The socket normally stops reading while parsing is paused. But it
+ * keeps reading while a command is blocked or the client does not read its replies, for two reasons: a client may write
+ * a whole pipeline before it reads any reply, and only reading reveals that a blocked client has disconnected. That
+ * input, the backlog, is buffered unparsed, up to a limit.
  */
 import type { Socket } from 'node:net'
 import { systemClock } from '../../base/clock.ts'
@@ -105,7 +105,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
         : `more requests than fit into the node's ${backlogs.bytesMax} bytes`
     if (this.#stall === 'blocked') overflowed(`a client has sent ${excess} behind a blocked command`)
     else {
-      // A client that reads while it writes is only slow, and backpressure is enough for it.
+      // A client with a full backlog gets time to read its replies. If it is only slow, backpressure is enough.
       const reason = `a client has sent ${excess} without reading its replies`
       this.#cancelTimer ??= systemClock.setTimer(timeoutMs, () => overflowed(reason))
     }

@@ -16,7 +16,7 @@ import { subcommands } from './subcommands.ts'
 
 type Errors = Partial<Record<Failure['failure'], ErrorReply>>
 
-/** The errors of the commands that report a missing key and a missing group with the same text. */
+/** Returns the error replies for commands that use the same text for a missing key and for a missing Redis group. */
 export function missing(key: Buffer | undefined, group: Buffer | undefined, suffix = ''): Errors {
   const reply = new ErrorReply(`NOGROUP No such key ${quoted(key)} or consumer group ${quoted(group)}${suffix}`)
   return { noKey: reply, noGroup: reply }
@@ -31,7 +31,7 @@ const noStream = error(
   'The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
 )
 
-/** The arguments of XGROUP begin with the subcommand. */
+/** Parses the key and the Redis group of XGROUP, which follow its subcommand. */
 function groupOf(plan: Plan, args: Args) {
   return { name: plan.name(args[2]), group: labelOf(args[3]!), errors: { noKey: noStream, noGroup: noGroup(args) } }
 }

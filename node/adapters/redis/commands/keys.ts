@@ -39,7 +39,7 @@ async function typeOf(reads: Reads, key: KeyDescription): Promise<string> {
   return hashOf(message!) === undefined ? 'string' : 'hash'
 }
 
-/** `isTime`: the argument is a Unix time, and not a duration. */
+/** Defines EXPIRE or one of its variants. With `isTime`, the command's argument is a Unix time and not a duration. */
 function expire(unitMs: number, isTime = false): PlannedCommand {
   return {
     arity: -3,

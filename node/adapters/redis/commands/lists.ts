@@ -12,7 +12,7 @@ import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
-/** LREM reads this many elements at a time to compare them. No limit on a reply bounds their total size. */
+/** LREM loads this many elements at a time to compare them. It is few, since the limit on replies does not apply. */
 const COMPARED_MAX = 4
 const BLOCKING_KEYS_MAX = 1_024
 
@@ -44,7 +44,7 @@ function planPop(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
     const { name, logRanges } = succeeded(result())
-    // The elements have already left their list, so the limit on the size of replies must not fail this one.
+    // The popped elements have already left their list, so this reply is exempt from the size limit for replies.
     return { name, values: (await plan.reads.messages(logRanges, { bytes: 0, add() {} })).map(stringOf) }
   }
 }

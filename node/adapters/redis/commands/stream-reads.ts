@@ -60,8 +60,8 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
   return async (size = new ReplySize()) => {
     if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
     const { lastId, version, hasOpenTransaction } = succeeded(first())
-    // The records of an open Kafka transaction already have ids, but count as new when it commits. So the position is
-    // the last readable entry, not the highest id.
+    // The records of an open Kafka transaction already have ids, but count as new entries when it commits. So XREAD
+    // with `$` or `+` must start from the last readable entry, and not from the highest id.
     const needsLastEntry = range.findsEnd && hasOpenTransaction
     const entries: Entry[] = []
     for (let page = first(); !('failure' in page); ) {

@@ -75,7 +75,7 @@ function add(plan: Plan, args: Args): Answer {
   }
 }
 
-/** For a few bytes this is faster than `equals`. */
+/** Compares two buffers. For a few bytes, a loop is faster than `Buffer.equals`. */
 function isSame(a: Buffer, b: Buffer): boolean {
   if (a.length !== b.length) return false
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false

@@ -50,7 +50,7 @@ export class UnknownOutcome extends Error {
   override readonly name = 'UnknownOutcome'
 }
 
-/** The steps that were applied, and why the next one was not. */
+/** The steps of a plan (one transaction each) that were applied, and why the next step was not. */
 interface Outcome {
   readonly applied: readonly Step[]
   readonly stopped?: Step | undefined
@@ -138,7 +138,7 @@ export class Executor {
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
           const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
           if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
-          // Any of the commands may be the cause, so the first one is tried alone.
+          // Any command of the pipeline may have caused the rejection, so the first command is retried alone.
           if (watched === undefined && requests.length > 1) return { applied: [] }
           return {
             applied: [],
@@ -148,7 +148,8 @@ export class Executor {
         })
         const { applied, stopped, stop } = outcome
         const streams = applied.flatMap((step) => step.streams)
-        // The replies wait for new registrations, so that a client that has its reply is protected.
+        // Register as a reader of the streams before replying. So once the client has its reply, the cluster refuses
+        // changes that would make these streams unreadable for Redis.
         if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
@@ -299,5 +300,5 @@ export class Executor {
   }
 }
 
-/** Stands for a single request that could not be planned. */
+/** A placeholder step for a single request that could not be planned, so that the request gets one error reply. */
 const ALONE = { count: 1 } as Step

@@ -54,7 +54,9 @@ export class Step {
   readonly conditions: Condition[] = []
   readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
   readonly answers: PlannedAnswer[] = []
-  /** The streams with which the connection registers when the step has been applied. */
+  /**
+   * The streams that the step reads without a Redis group. Once it is applied, the connection registers as a reader.
+   */
   readonly streams: string[] = []
   transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
   results: readonly Result[] = []
@@ -231,8 +233,8 @@ export class Planner implements Plan {
     const changes = this.#changes.get(name) ?? []
     const before = this.#known.get(name) ?? (await this.#before(name, changes))
     const after = changes.reduce(predict, before) ?? dependOn(name)
-    // In a pipeline, the changes belong to earlier steps. The machine checks this step's conditions after those, so a
-    // condition can verify the assumed kind.
+    // Outside MULTI, the planned changes of the key belong to earlier steps of the pipeline. The machine checks this
+    // step's conditions after it has applied those, so a condition can verify the predicted kind of the key.
     const isChecked = after.isAssumed && !this.isTransaction
     if (isChecked) this.require({ name, kinds: [after.kind] })
     this.#known.set(name, isChecked ? { ...after, isAssumed: false } : after)

@@ -12,7 +12,7 @@ export interface Prediction {
   readonly isDeclared?: boolean | undefined
 }
 
-/** `other` is an operation that may create or empty a list or a stream. */
+/** A planned operation on a key. The type `other` is one that may create or empty a list or a stream. */
 export type Change =
   | (Operation<'put'> & { readonly message: Uint8Array })
   | Operation<'expire' | 'delete'>
@@ -20,7 +20,7 @@ export type Change =
 
 export const OTHER_CHANGE: Change = { type: 'other' }
 export const MISSING: Prediction = { kind: 'none', current: { is: 'none' }, hasTtl: false }
-/** For a key that has not been read. */
+/** The initial prediction for a key that has not been read: it is assumed to be missing. */
 export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: true }
 
 /**
@@ -56,7 +56,7 @@ function afterExpire(before: Prediction, { ttlMs, when }: Operation<'expire'>): 
     const needsTtl = when.includes('some') || when.includes('longer')
     return needsTtl ? before : { ...before, hasTtl: true }
   }
-  // A TTL of 0 deletes the key if the conditions hold. It is shorter than any TTL that the key can have.
+  // A TTL of 0 deletes the key if the command's conditions (NX, XX, GT, LT) hold. 0 is below any existing TTL.
   const holds = { none: hasTtl === undefined ? undefined : !hasTtl, some: hasTtl, longer: false, shorter: true }
   if (when.some((each) => holds[each] === false)) return before
   return when.every((each) => holds[each]) ? { ...MISSING, isAssumed } : undefined

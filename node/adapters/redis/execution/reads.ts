@@ -16,8 +16,9 @@ import { errorOf } from '../errors.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
 /**
- * The size limit for the reply to a write, such as XREADGROUP. The machine aims at the usual limit, but knows only the
- * average size of a segment's messages. This limit leaves room for two whole segments more.
+ * The size limit for the reply to a write, such as XREADGROUP. The state machine tries to stay within
+ * `REPLY_BYTES_MAX`, but knows only the average size of the messages in a stream segment. This limit leaves room for
+ * two whole segments more.
  */
 export const WRITE_REPLY_BYTES_MAX = 4 * REPLY_BYTES_MAX
 /** The overhead that each message adds to the size of a reply. */
@@ -81,7 +82,7 @@ export class Reads {
     this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
   }
 
-  /** Runs one read that needs no ids of sealed entries. Throws an error reply if the user lacks the permission. */
+  /** Runs one read that needs no ids of sealed entries. Throws an error reply if the permission is denied. */
   one<Type extends ReadType>(operation: Operation<Type> & { readonly type: Type }): Result<Type> {
     const { results, stop } = this.run([{ operations: [operation as Operation] }])
     if (stop !== undefined && 'code' in stop) throw errorOf(stop)

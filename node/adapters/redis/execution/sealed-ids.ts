@@ -25,8 +25,8 @@ export async function withSealedIds(
   let transaction = original
   for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
     if (round === ROUNDS_MAX) {
-      // If the original transaction now has other needs, other clients have changed the stream, and another attempt
-      // may succeed.
+      // Give up, unless the original transaction now needs other ids than at first. In that case other clients have
+      // changed the stream, and another attempt may succeed.
       if (isDeepStrictEqual(view.needsOf(original), first)) throw tooManyIds
       break
     }
@@ -38,8 +38,8 @@ export async function withSealedIds(
 }
 
 /**
- * Drops the ranges of ids before another attempt, since the groups have moved past them. The offsets that were found
- * for ids stay valid.
+ * Drops a transaction's ranges of sealed entry ids before another attempt, since the Redis groups have read past them.
+ * The offsets that were looked up for single ids stay valid.
  */
 export function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
   return {

@@ -21,7 +21,7 @@ export class StreamRegistrations {
   readonly #clock: NodeClock
   readonly #client: string
   readonly #idOf: (stream: string) => number | undefined
-  /** By the id of the stream, which also serves as the number of the reader in the session. */
+  /** The registrations by stream id. That id also identifies the registration within the session. */
   readonly #all = new Map<number, Registration>()
   #cancelCheck: (() => void) | undefined
   /** The streams for which a command is blocked. */

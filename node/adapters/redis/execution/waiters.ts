@@ -27,7 +27,7 @@ export const POP = 'pop'
 /** The answer of a blocking command that has found nothing and wants to wait. */
 export class Blocked {
   declare readonly names: readonly string[]
-  /** 0: no limit. */
+  /** How long the command may wait, milliseconds. 0 means no limit. */
   declare readonly timeoutMs: number
   /**
    * Waiters with the same `competition` compete for a key's messages. Undefined: every waiter gets every message, as
@@ -160,7 +160,8 @@ export class Waiters {
     const delayMs = Math.min(Math.max(RENEWAL_MS_MIN, expiresMs / RENEWALS_PER_EXPIRY), TIMER_MS_MAX)
     const cancel = backgroundClock.setTimer(delayMs, () => {
       watched.renewal = undefined
-      // The timer is set again when the woken waiter blocks again or ends.
+      // Wake a blocked pop, so that its list does not expire. The timer is set again when that pop blocks again or
+      // ends.
       const waiting = popperOf(watched)
       if (waiting !== undefined) wake(waiting)
     })

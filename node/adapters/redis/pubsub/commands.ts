@@ -94,7 +94,7 @@ function publish(isShard: boolean): PlannedCommand {
         rejectionOf(request) ??
         services.host.broadcasts.send(channelOf(request[1]!), isShard, messageOfString(request[2]!))
       const all = [args, ...plan.mergeFollowing(() => true)]
-      // After the commit it would be too late to discard the other commands of the transaction.
+      // In MULTI, check the messages now: after the commit it is too late to discard the transaction's other commands.
       const rejection = plan.isTransaction ? all.map(rejectionOf).find((each) => each !== undefined) : undefined
       if (rejection !== undefined) throw rejection
       return async () => new Aggregate('sequence', await Promise.all(all.map(send)))
