@@ -67,7 +67,7 @@ export class ClientPool {
     const raw = RawClient.of(client)
     try {
       await raw.require(MACHINE_VERSION, 'SQS adapter')
-      // The sequence numbers of FIFO queues are positions in the log.
+      // Ask for the log positions of published messages, from which the sequence numbers of FIFO queues are derived.
       await raw.command({ type: 'reportPositions' })
     } catch (error) {
       void client.close()

@@ -37,7 +37,7 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
   const region = /^[\w-]{1,64}$/.exec(signature?.region ?? '')?.[0] ?? DEFAULT_REGION
   const id = signature?.accessKeyId
   if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
-    // A web page can send a GET without an `Origin` header, so the check above does not stop it.
+    // A web page can send a GET without an `Origin` header, so checking that header does not stop it.
     if (method !== 'POST' && (signature === undefined || mayBeBrowser(request))) {
       throw denied('A cluster without users takes only POST requests, and signed requests that no browser has sent.')
     }
@@ -46,7 +46,7 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
   if (signature === undefined || id === undefined) {
     throw new AwsError('MissingAuthenticationToken', 'The request must be signed with Signature Version 4.', 403)
   }
-  // Another node may have made the key a moment ago.
+  // Catch up before rejecting an unknown access key, since another node may have created it a moment ago.
   if (keyOf(host, id) === undefined) await host.cluster.catchUp()
   const key = keyOf(host, id)
   if (key === undefined) {

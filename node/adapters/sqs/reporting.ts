@@ -24,8 +24,8 @@ const changes: Readonly<Record<string, string>> = {
   Unsubscribe: 'unbindExchange',
 }
 /**
- * More operations with the commands that name them. For these and all unlisted operations, a failure is audited only if
- * a permission is missing.
+ * The names in the audit log of the operations that create something. For these and all unlisted operations, a failure
+ * is audited only if a permission is missing.
  */
 const declarations: Readonly<Record<string, string>> = {
   CreateQueue: 'configureQueue',

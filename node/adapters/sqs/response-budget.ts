@@ -46,7 +46,8 @@ export class ResponseBudget {
   }
 
   /**
-   * A user may hold as many bytes as then remain free, and may always have one response. So no user can block another.
+   * Whether the user may have another unread response. One is always allowed. More are allowed while the user would
+   * hold no more bytes than remain free in the budget. So no user can block another.
    */
   #fits(user: string, bytes: number): boolean {
     const own = this.#bytesByUser.get(user)

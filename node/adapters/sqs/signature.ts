@@ -179,7 +179,7 @@ function checkTime({ signedAtMs, expiresSeconds }: Signature, nowMs: number): vo
 function canonicalRequest({ method, url, rawHeaders, body }: SignedRequest, { signedHeaders }: Signature): string {
   const headers = headersOf(rawHeaders)
   if (!signedHeaders.includes('host')) throw incomplete("the header 'host' must be signed")
-  // This header selects the operation, so it must be signed.
+  // The header `x-amz-target` selects the operation, so it must be signed.
   if (headers.has('x-amz-target') && !signedHeaders.includes('x-amz-target')) {
     throw incomplete("the header 'x-amz-target' must be signed")
   }

@@ -8,8 +8,9 @@ import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 
 /**
- * A topic's sequence number is that of the queue plus this offset. It is only half of the positions of one frame, so
- * the numbers still rise if some come from nodes of release 0.3.0, which add no offset.
+ * A message's sequence number in a topic is its sequence number in the queue plus this offset. The offset is only half
+ * the number of positions in one frame, so the numbers still rise if some come from nodes of release 0.3.0, which add
+ * no offset.
  */
 const TOPIC_SEQUENCE_OFFSET = 2 ** 19
 
@@ -61,6 +62,6 @@ export function topicSequenceNumberOf({ index, position }: Parameters<typeof seq
 }
 
 export function envelopeText(fields: object): string {
-  // JSON leaves these two characters as they are, and XML forbids them.
+  // JSON leaves U+FFFE and U+FFFF unescaped, but XML forbids them, and the envelope may be sent in an XML response.
   return JSON.stringify(fields).replaceAll('\ufffe', '\\ufffe').replaceAll('\uffff', '\\uffff')
 }

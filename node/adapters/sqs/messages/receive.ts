@@ -22,8 +22,8 @@ const MESSAGES_MAX = 10
  */
 const RECEIVES_MAX = 100
 /**
- * The visibility timeout that is used in place of 0. The adapter must have time to release or return the messages,
- * since a timeout would count as a receive.
+ * The visibility timeout that the adapter uses when the caller asks for 0. It gives the adapter time to release the
+ * messages or to undo the receive, since a timeout would count toward `maxReceiveCount`.
  */
 const HELD_MS_MIN = 1_000
 
@@ -88,10 +88,10 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
 }
 
 /**
- * Receives until it gets a batch in which no message has reached `maxReceiveCount`. Such messages may be ready because
- * the redrive policy is newer than their failures, or because they had to wait for earlier ones of their message group.
- * Releasing them makes them dead letters. The rest of such a batch is returned too, so that the caller gets one whole
- * receive, which it can repeat.
+ * Receives until it gets a batch in which no message has reached `maxReceiveCount`. A message at that limit may still
+ * be in the queue because the redrive policy is newer than its failures, or because it had to wait for earlier messages
+ * of its message group. It is released, which makes it a dead letter. The rest of its batch goes back to the queue, so
+ * that the caller gets the result of one whole receive, which a retry can repeat.
  */
 async function receiveDeliverable(call: Call, options: SqsReceiveOptions): Promise<ReceivedMessage[]> {
   const { queue } = options

@@ -15,7 +15,7 @@ type Read<F extends Fields> = (queue: string, input: Values<F>) => DetachedSettl
 
 const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
   const { queue: id, consumer, delivery, attempt, message } = receiptOf(required('ReceiptHandle', ReceiptHandle))
-  // The fields are listed, since a spread with a further field takes several times as long.
+  // The receipt's fields are copied one by one, since an object spread with a further field is several times slower.
   return { queue: id, consumer, delivery, attempt, message, action: isFifo(queue) ? 'ack' : 'ackLate' }
 }
 
@@ -37,7 +37,7 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
     throw new AwsError('ReceiptHandleIsInvalid', 'The receipt handle is of another queue.')
   if (action === 'ack' && problem === Unsettled.requeued) throw invalidParameter('The receipt handle has expired.')
   if (action !== 'release' && action !== 'extend') return
-  // Clients look for these words to tell that a heartbeat came after the deletion.
+  // Clients match this error text to recognize that they extended the visibility of an already deleted message.
   if (problem === Unsettled.gone)
     throw invalidParameter(
       'The ReceiptHandle is invalid. Reason: Message does not exist or is not available for visibility timeout change.',

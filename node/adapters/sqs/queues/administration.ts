@@ -14,9 +14,9 @@ import { addTags, tagMap } from './tags.ts'
 const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
 /**
- * The setting for standard queues, in which a message group only takes turns with the others and orders nothing. Since
- * machine version 6, SQS receives behave this way without the setting, so it is a default that a second protocol may
- * replace.
+ * The setting for standard queues, in which message groups are served round robin and do not order their messages.
+ * Since machine version 6, SQS receives behave this way without the setting, so it is a default that a second protocol
+ * may replace.
  */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
 /**

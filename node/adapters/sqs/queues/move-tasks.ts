@@ -80,7 +80,7 @@ async function failureOfRedrive(call: Call, queue: string, ready: number): Promi
   }
   const gone = missingSource(call, counts)
   if (gone !== undefined) return gone
-  // Messages may have come or gone during the query.
+  // The queue's length may have changed while its dead letters were counted, so the lower length is used.
   const all = Math.min(ready, call.view.queueInfo(queue)?.ready ?? 0)
   const dead = counts.reduce((sum, { messages }) => sum + messages, 0)
   return all > dead ? 'Some messages have no source queue, since they are no dead letters.' : undefined
@@ -156,7 +156,7 @@ export const listMoveTasks = operation({
     const listed = latest.map((each) => ({ ...tasks.find((task) => task.redrive === each.redrive), ...each }))
     const isShort = ({ isDone, to, moved, total = 0 }: (typeof listed)[number]) =>
       isDone && to === undefined && moved < total
-    // A source may have been deleted while a task ran.
+    // A task may have left messages behind because the queue that they came from was deleted while it ran.
     const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, stats.queue)) : undefined
     const Results = listed.map((task) => {
       const {
@@ -181,7 +181,7 @@ export const listMoveTasks = operation({
         DestinationArn: to && queueArn(call, to),
         MaxNumberOfMessagesPerSecond: perSecond,
         ApproximateNumberOfMessagesMoved: moved,
-        // Messages that were in flight at its start may have come back.
+        // A task may move more than its initial total, since messages that were in flight at its start may come back.
         ApproximateNumberOfMessagesToMove: total === undefined ? undefined : Math.max(total, moved),
         FailureReason,
         StartedTimestamp: startedMs,

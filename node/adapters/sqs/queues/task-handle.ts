@@ -16,7 +16,7 @@ export function taskHandleOf(call: Call, queue: string, redrive: number): string
 
 export function taskOf(handle: string): { readonly queue: string; readonly redrive: number } {
   const text = Buffer.from(handle, 'base64').toString()
-  // Release 0.3.0 made handles of this form.
+  // Release 0.3.0 made handles of the form `task ID QUEUE`, which stay valid.
   const [, id, name] = /^task (\d+) (.+)$/.exec(text) ?? []
   if (name !== undefined) return { queue: name, redrive: Number(id) }
   const { taskId, sourceArn } = fieldsOf(text)

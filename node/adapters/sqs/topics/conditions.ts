@@ -143,7 +143,7 @@ function comparison(sign: unknown, bound: unknown): Test {
 function equalsIgnoringCase(operand: string): (value: string, budget: Budget) => boolean {
   const wanted = operand.toLowerCase()
   return (value, budget) => {
-    // A longer value cannot match, since no string becomes shorter in lower case.
+    // A value longer than the operand cannot match, since no string becomes shorter in lower case.
     if (value.length > wanted.length) return false
     budget.spend(4 + value.length)
     return value.toLowerCase() === wanted
@@ -169,7 +169,8 @@ function wildcard(pattern: string): (value: string, budget: Budget) => boolean {
   return (value, budget) => {
     if (!value.startsWith(first) || !value.endsWith(last)) return false
     budget.spend(inner.length > 0 ? value.length >> 2 : 0)
-    // The earliest occurrence of each part leaves most room for the rest, so no backtracking is needed.
+    // Match each literal part between two `*` at its earliest occurrence. That leaves the most room for the later
+    // parts, so no backtracking is needed.
     let at = first.length
     for (const part of inner) {
       const found = value.indexOf(part, at)

@@ -5,7 +5,7 @@ import { invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo } from '../queues/names.ts'
 
-/** Whether a subscription can exist without its queue. It cannot until a rolling upgrade is complete. */
+/** Whether the active machine version lets a subscription exist, suspended, while its queue does not. */
 export function suspendsSubscriptions({ host }: Call): boolean {
   return host.publicFacts.version >= SUSPENDED_BINDINGS_VERSION
 }

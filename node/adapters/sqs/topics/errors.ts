@@ -8,7 +8,7 @@ const translations: Readonly<Record<string, readonly [type: string, status: numb
   MissingParameter: ['InvalidParameter', 400],
   QueueDoesNotExist: ['NotFound', 404],
   AccessDenied: ['AuthorizationError', 403],
-  // Clients retry this status with backoff.
+  // Clients retry the status 429 with backoff.
   RequestThrottled: ['Throttled', 429],
 }
 

@@ -40,7 +40,7 @@ const NO_FIELD: Field = { scalars: [], objects: [] }
 const NO_FIELDS = new Fields({})
 
 function fieldOf(value: unknown): Field {
-  // A worklist, since arrays may be nested more deeply than the stack allows.
+  // Arrays are flattened without recursion, since they may be nested more deeply than the stack allows.
   const all = [value]
   for (const each of all) if (Array.isArray(each)) for (const item of each) all.push(item)
   return { scalars: all.filter(isScalar), objects: all.filter(isObject).map((each) => new Fields(each)) }
@@ -94,8 +94,9 @@ export function parseJson(text: string): unknown {
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
 /**
- * The objects in which the keys below one path are looked up. In a body, a dot in a key means the same as nesting. So
- * the scope has the object at the path, and also its ancestors, in which the rest of the path is a prefix of the key.
+ * The objects of a message in which the policy's keys below one path are looked up. In a body, `{"a.b": 1}` means the
+ * same as `{"a": {"b": 1}}`. So the scope for the path `a` has the object at that path, and also each ancestor with the
+ * prefix that keys have there, here `a.`.
  */
 type Scope = readonly { readonly fields: Fields; readonly prefix: string }[]
 

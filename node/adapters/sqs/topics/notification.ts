@@ -124,7 +124,7 @@ export function encodeRaw(
   return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, isShared })
 }
 
-/** `body` is from `envelopeOf`. */
+/** Encodes an SNS envelope as a message for the cluster. `body` is the envelope's JSON, from `envelopeOf`. */
 export function encodeEnvelope(
   { user: sender, traceHeader }: Call,
   { deduplicationId }: Notification,

@@ -202,7 +202,8 @@ function headersOf({ attributes }: Notification): string {
 function deduplicationOf({ protocol: { values } }: Topic, { deduplicationId, group }: Notification) {
   if (deduplicationId === undefined) return undefined
   const scope = values.FifoThroughputScope === 'MessageGroup' ? `${sha256(group!)} ` : ''
-  // The incarnation is checked, since any client may have written it and the length of an id is limited.
+  // The topic's random prefix for deduplication ids is cut to 8 plain characters, since any client may have written it
+  // and the length of an id is limited.
   const incarnation = /^[\w-]{0,8}/.exec(`${values[INCARNATION] ?? ''}`)![0]
   return { dedupId: `${incarnation} ${scope}${deduplicationId}`, dedupMs: DEDUPLICATION_MS }
 }

@@ -24,7 +24,7 @@ export function checkRedrivePolicy(call: Call, topic: string, queue: string, sto
  * completes it.
  */
 export async function updateRedriveBindings(call: Call, topic: string, queue: string): Promise<void> {
-  // An older node would send every message through such a binding.
+  // A node that does not support suspended subscriptions would send every message to the bound dead-letter queue.
   if (!suspendsSubscriptions(call)) return
   const { id } = identityOf(topic, queue)
   const wanted = () => subscribersOf(call, topic).subscriptions.get(id)?.deadLetterQueue

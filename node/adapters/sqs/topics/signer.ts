@@ -6,7 +6,10 @@ import type { Call } from '../operation.ts'
 import { certificateOf } from './certificate.ts'
 import { deriveSigningKey } from './signing-key.ts'
 
-/** A node without `accessKeySecret` serves only an open cluster on loopback, where anybody may publish anyway. */
+/**
+ * The secret for the signing key of a node without `accessKeySecret`. It may be public, since such a node serves only a
+ * cluster without users on loopback, where anybody may publish anyway.
+ */
 const PUBLIC_SECRET = 'meshmq-loopback'
 const PATH_PREFIX = '/SimpleNotificationService-'
 const SIGNED_FIELDS = ['Message', 'MessageId', 'Subject', 'Timestamp', 'TopicArn', 'Type'] as const

@@ -72,7 +72,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, pr
     throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
   }
   const most = limits.bindingArgumentCharsMax
-  // If the attributes need all the room, leave out the name of the subscriber.
+  // The name of the user who subscribed is left out if the binding's arguments would exceed their size limit with it.
   if (argumentsOf(stored).length > most) stored.delete(SUBSCRIBER)
   const values = argumentsOf(stored)
   if (values.length > most) {

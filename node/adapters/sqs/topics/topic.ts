@@ -21,12 +21,12 @@ type Permissions = readonly ('queues' | 'publish')[]
 
 export const TO_MANAGE: Permissions = ['queues']
 export const TO_PUBLISH: Permissions = ['publish']
-/** Publishers find the ARN of a topic by creating it, or by listing the topics. */
+/** `publish` is enough to see a topic, since publishers find its ARN by creating it or by listing the topics. */
 export const TO_SEE: Permissions = ['queues', 'publish']
 
 export function topicArn({ region, view }: Call, exchange: string): string {
   const fullName = view.exchangeProtocol(exchange)?.values[FULL_NAME]
-  // Any client may have written the stored value.
+  // The stored full name is used only if it maps to this exchange, since any client may have written it.
   const name = typeof fullName === 'string' && exchangeNameOf(fullName) === exchange ? fullName : exchange
   return `arn:aws:sns:${region}:${ACCOUNT}:${name}`
 }
