@@ -60,7 +60,7 @@ export interface Cluster {
    * NoQuorum.
    */
   catchUp(): Promise<void>
-  /** The last address of each member, in the order in which they were first advertised. */
+  /** The address that each node last advertised for the protocol, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
   /** Proposes this node's address once, without retrying. An empty address withdraws it. Needs machine version 5. */
   advertise(protocol: string, address: string): void
@@ -68,7 +68,7 @@ export interface Cluster {
 
 /** The node's part in the coordination of Kafka groups. */
 export interface Coordinator {
-  /** Records a heartbeat of the member with this number. The cluster learns of it with the node's next report. */
+  /** Records a heartbeat of a Kafka group's member. The node reports the heartbeats to the cluster at intervals. */
   hear(member: number): void
   /**
    * Calls `onChange` after each change of the group's members or phase, while the entry is applied. Returns a function

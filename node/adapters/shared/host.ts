@@ -22,8 +22,8 @@ const READY_TIMEOUT_MS = 10_000
 const LARGE_BODIES_SHARE = 0.5
 
 /**
- * A lost session has returned its deliveries to their queues. The remote client must notice that, so the SDK client does
- * not reconnect.
+ * The settings of the adapters' SDK clients. They do not reconnect, because a lost session returns its deliveries to
+ * their queues, and the remote client must notice that.
  */
 const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
@@ -103,7 +103,7 @@ async function connectAs(node: NodeContext, accessKeyId: string | undefined, nam
 function untilReady({ ready }: NodeContext): Promise<void> {
   return new Promise((resolve, reject) => {
     const timeOut = () => reject(new MeshError('NoQuorum', 'this node does not serve clients yet'))
-    // The error of a failed disk is not the adapter's fault, and the client can continue at another node.
+    // If the node itself has failed, as after a disk error, report NoQuorum: the client can continue at another node.
     const failed = (cause: unknown) =>
       reject(cause instanceof MeshError ? cause : new MeshError('NoQuorum', 'this node has failed', { cause }))
     ready().then(resolve, failed).finally(backgroundClock.setTimer(READY_TIMEOUT_MS, timeOut))

@@ -50,7 +50,7 @@ export type ViewMember = Exclude<keyof SessionView, 'allows'>
  * permission, and its reads reject with SessionLost.
  */
 export interface SessionView {
-  /** Whether the session may use the member for this name. An adapter asks in order to choose its protocol's error. */
+  /** Whether the session may call this method of the view for this name. Adapters ask to choose their error reply. */
   allows(member: ViewMember, name: string): boolean
 
   queueInfo(name: string): (QueueSettings & { readonly ready: number }) | undefined
@@ -58,7 +58,7 @@ export interface SessionView {
   queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
   /** The queues that are not exclusive, and whose names begin with the prefix. */
   sharedQueueNames(prefix: string): Promise<string[]>
-  /** Whether the queue receives the dead letters of other queues, and the names of the queues that send them here. */
+  /** Whether the queue receives the dead letters of other queues. `deadLetterSources` returns those queues' names. */
   keepsDeadLetters(queue: string): boolean | undefined
   deadLetterSources(queue: string): Promise<string[]>
 
@@ -70,7 +70,9 @@ export interface SessionView {
    * be used as cache keys.
    */
   bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
-  /** The setting `protocol` of the queue that the binding leads to. The permission is that for the binding's exchange. */
+  /**
+   * The setting `protocol` of the queue that the binding leads to. It needs the permission for the binding's exchange.
+   */
   targetProtocol(binding: ReplicaBinding): ProtocolSettings | undefined
 
   streamMetadata(name: string): StreamMetadata | undefined
@@ -83,7 +85,8 @@ export interface SessionView {
   /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
   watchStream(stream: string, onChange: () => void): () => void
 
-  // These five also reject with NotFound, OffsetGone, or Overloaded while the node fetches the messages from a peer.
+  // The five stream reads below may also reject with NotFound or OffsetGone, and with Overloaded while the node fetches
+  // the messages from a peer.
   /** With `wallMs`, the result includes each partition's first offset at or after that time. */
   streamInfo(stream: string, wallMs?: number): Promise<StreamInfo>
   /** Reads from all partitions, and waits up to the cursor's `waitMs` for messages. */

@@ -83,7 +83,7 @@ export class TcpServer {
     await closed
   }
 
-  /** Returns the function that takes a new socket through TLS and the connection limit to the handler. */
+  /** Returns the function that serves a new socket: it applies TLS and the connection limit, then calls the handler. */
   #acceptor(handler: ProtocolHandler): (socket: Socket) => void {
     const { adapter, certificates, hasCapacity } = this.#options
     const { connectionsMax, handshakeTimeoutMs, logger } = this.#config
