@@ -27,7 +27,7 @@ const policy = [
 interface BuiltFile {
   readonly type: string
   readonly bytes: Buffer
-  /** The compressed bytes. The first request for them makes them, so that the start of a node does not wait. */
+  /** The compressed file. It is computed at the first request for it, so that it does not delay the node's start. */
   gzip?: Buffer
   readonly hash: string
 }

@@ -124,7 +124,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         )
       return route?.({ url, request, response })
     }
-    // A rejection would be a bug. It ends the process, like every unhandled rejection.
+    // A route's promise rejects only on a bug. That ends the process, like every unhandled rejection.
     if (Object.hasOwn(open, path)) void route?.({ url, request, response })
     else
       void serveCaller({
@@ -148,7 +148,7 @@ interface GuardedCall {
   readonly serve: (user: User) => void | Promise<void>
 }
 
-/** Responds with 401 if the caller is not authenticated, and with 403 if the caller lacks the permission. */
+/** Responds with 401 if the caller is not authenticated, and with 403 if the permission is denied. */
 async function serveCaller({ request, response, access, source, permission, serve }: GuardedCall): Promise<void> {
   // Readiness is read first, because the node may catch up while the password is checked against outdated users.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
@@ -186,7 +186,7 @@ function guardedRoutes(source: AdminSource, metrics: NodeMetrics): Record<string
     '/status': async ({ url, response }) => {
       sendJson(response, 200, url.searchParams.get('stateHash') === '0' ? source.status() : await hashedStatus())
     },
-    // A rejection would be a bug. It ends the process, like every unhandled rejection.
+    // Rendering the metrics rejects only on a bug. That ends the process, like every unhandled rejection.
     '/metrics': async ({ response }) =>
       send(response, 200, metrics.contentType, await metrics.render(source.metrics())),
   }

@@ -69,7 +69,7 @@ export interface NodeStatus {
   readonly transferee?: string
   /** The index of the checkpoint that this node is fetching from the leader. */
   readonly installing?: number
-  /** The number of log entries whose message bodies this node lacks and has not yet restored from a peer. */
+  /** The number of log entries whose message bodies are missing on this node, and not yet restored from a peer. */
   readonly missingBodies: number
   /** The free space on this node's disk is below its reserve. */
   readonly diskFull: boolean
@@ -110,7 +110,7 @@ export interface AdapterStatus {
 export interface MemberStatus {
   /** The member's id. */
   readonly id: string
-  /** Absent if the reporting node's `cluster` option lacks the member, which therefore cannot be dialed. */
+  /** The member's URL. Absent if it is missing from the reporting node's `cluster` option, and so cannot be dialed. */
   readonly url?: string
   /** Both sockets to the member are open. True for the reporting node itself. */
   readonly connected: boolean
@@ -160,7 +160,7 @@ export interface QueueMetrics {
   readonly consumers: number
   /** An operator has paused delivery from the queue. */
   readonly isPaused: boolean
-  /** Counters since the queue was declared. */
+  /** `published`, `delivered`, `redelivered` and `settled` count messages since the queue was declared. */
   readonly published: number
   readonly delivered: number
   readonly redelivered: number
@@ -223,7 +223,9 @@ export interface ResultMetrics {
   /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
   readonly count: number
   readonly bytes: number
-  /** Counters for the whole cluster, since this node started. `omitted` is by reason. */
+  /**
+   * Counts the job results stored in the cluster since this node started, as do `evicted` and `omitted` (by reason).
+   */
   readonly stored: number
   readonly evicted: number
   readonly omitted: ReadonlyMap<string, number>
@@ -232,7 +234,7 @@ export interface ResultMetrics {
 /** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
 export interface MessageTotals {
   readonly published: number
-  /** Copies that went into queues; more than `published` when one topic feeds several queues. */
+  /** Copies that went into queues; more than `published` when one topic reaches several queues. */
   readonly routedCopies: number
   /** Published messages that matched no binding. */
   readonly unroutable: number
@@ -281,8 +283,8 @@ export interface StorageMetrics {
   readonly missingBodies: number
   readonly repairedBodiesTotal: number
   /**
-   * The number of segments with pages that this node lacks (`missing`), the number with pages that no member has
-   * (`lost`), and the number of pages that were restored from a peer (`repaired`).
+   * The number of stream segments with pages that are missing on this node (`missing`), the number with pages that no
+   * member has (`lost`), and the number of pages that were restored from a peer (`repaired`).
    */
   readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
   /** Undefined until the free space is known. */
@@ -298,7 +300,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly queues: Iterable<Queue>
   /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
-  /** Returns the number of receives and blocked Redis pops that wait for messages of the queue, or hold some. */
+  /** Returns the number of SQS receives and blocked Redis pops that wait for messages of the queue, or hold some. */
   receivesOf?(queue: string): number
   readonly totals: MessageTotals
   /** The number of schedules, and the kind of problem of each one that has any. */

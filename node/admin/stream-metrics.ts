@@ -51,7 +51,7 @@ export async function addStreams(
   addKeys(registry, all, seriesMax)
 }
 
-/** Of the stores and the streams that keep keys, only the fullest have series. */
+/** Adds the gauges of key count and limit usage, for the stores and keyed streams that are closest to their limits. */
 function addKeys(registry: Registry, all: readonly StreamMetrics[], seriesMax: number): void {
   const keyed = all.filter(({ usage }) => usage !== undefined)
   const fullest = keyed.sort((a, b) => b.usage! - a.usage! || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)

@@ -18,7 +18,7 @@ export interface RemoteClient {
   readonly protocol?: string
   /** The remote IP address. */
   readonly address: string | undefined
-  /** The access key whose signature the adapter has verified. It takes the place of the credentials in the hello. */
+  /** The access key whose signature the adapter has verified. It replaces the credentials in the `hello` frame. */
   readonly accessKeyId?: string | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number

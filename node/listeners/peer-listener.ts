@@ -29,7 +29,8 @@ export class PeerListener implements Listener {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    // Only browsers send an origin, and no web page is a peer. On loopback a page could use the public default secret.
+    // Reject requests with an `Origin` header: only browsers send one, and no web page is a peer. On loopback, a page
+    // could otherwise authenticate with the public default secret.
     if (request.headers.origin !== undefined) return refuseUpgrade(socket, '403 Forbidden')
     if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
     this.#server.handleUpgrade(request, socket, head, (accepted) => {

@@ -42,7 +42,8 @@ export async function overview(call: Call): Promise<object> {
   if (!view.observes)
     return { ...common, object_totals: objects, message_stats: messageStats(totals.sums, totals.rates) }
   const { machine } = source.replica
-  // The cluster's counters count a message once however many queues it reaches, and outlive deleted queues.
+  // Use the cluster's counters instead of sums over the queues. They count a message once however many queues it
+  // reaches, and outlive deleted queues.
   const { published, delivered, redelivered, acked, rejected } = machine.totals
   const counters = { published, delivered, redelivered, settled: acked + rejected }
   return {

@@ -71,7 +71,10 @@ export function aliveness(call: Call, vhost: string): object {
   return ok
 }
 
-/** Fails if the cluster would lose its majority without this node. Only the leader knows which peers are in doubt. */
+/**
+ * Fails if the cluster would lose its majority without this node. Peers that may have lost acknowledged data
+ * (`NodeStatus.doubt`) do not count toward the majority, but only the leader knows which those are.
+ */
 export function quorumCritical(call: Call): object {
   inService(call)
   const { member, members, node } = call.report.status()

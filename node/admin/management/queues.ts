@@ -71,7 +71,7 @@ async function filtered(all: HostedQueue[], query: URLSearchParams, regexes: Reg
 async function sorted(queues: HostedQueue[], query: URLSearchParams, describe: Describe): Promise<HostedQueue[]> {
   const path = query.get('sort')?.split('.')
   const direction = query.get('sort_reverse') === 'true' ? -1 : 1
-  // The keys are copied first, because the statistics change between the time slices of the sort.
+  // The sort keys are copied first, because the queues' statistics change between the time slices of the sort.
   const keyed: (HostedQueue & { readonly key: Key })[] = []
   await visitAll(queues, (queue) => {
     const value = path && fieldOf(describe(queue), path)

@@ -11,7 +11,7 @@ import { badRequest, unavailable } from './errors.ts'
 const PATTERN_CHARS_MAX = 2_000
 /** The time limit for matching all names of one request, milliseconds. */
 const MATCH_MS = 3_000
-/** Names per message to the thread. Copying this many takes about a millisecond. */
+/** The number of names in one message to the worker thread. Copying this many takes about a millisecond. */
 const BATCH = 5_000
 /** An unused thread ends after this time, milliseconds. Autoscalers poll more often. */
 const IDLE_MS = 60_000

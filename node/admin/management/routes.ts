@@ -1,4 +1,4 @@
-/** The routes of the management API, as paths below `/api/`. A `*` matches one segment, which the handler gets. */
+/** The routes of the management API, below `/api/`. A `*` matches one path segment, which the handler gets. */
 import { nodes, overview, RABBITMQ_VERSION, virtualHosts, whoami } from './cluster.ts'
 import { badRequest, notFound } from './errors.ts'
 import * as health from './health.ts'

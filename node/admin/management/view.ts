@@ -26,7 +26,7 @@ export class View {
   readonly #call: Call
   readonly #machine: Machine
   readonly #prefixes: ReadonlySet<string>
-  /** By the name of the virtual host. Filled on first use. */
+  /** Caches the namespace of each virtual host, by the name of the virtual host. */
   readonly #namespaces = new Map<string, Namespace>()
 
   constructor(call: Call) {
