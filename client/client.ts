@@ -504,7 +504,7 @@ export class Client implements AsyncDisposable {
   #outcomes(): Promise<unknown> {
     const { machineVersion, publisher, settles } = this.#session
     const barriers = () => Promise.all([settles.barrier(), publisher.barrier()])
-    // Calls that wait for a newer machine version reach the publisher only afterwards.
+    // Calls that wait for a newer machine version have not reached the publisher yet, so they are awaited first.
     return machineVersion.isWaitedFor ? machineVersion.drained().then(barriers) : barriers()
   }
 
@@ -514,7 +514,8 @@ export class Client implements AsyncDisposable {
     for (const subscription of subscriptions) subscription.stop()
     if (callers.length > 0) await within(this.#clock, DRAIN_TIMEOUT_MS, Promise.all(callers.map(handlerDone)))
     const untilMs = this.#clock.now() + timeoutMs
-    // Requests may arrive until the cluster knows that this client no longer answers them.
+    // The responders get a share of the timeout to finish, since requests may arrive until the cluster knows that this
+    // client no longer answers them.
     const answerMs = ANSWER_SHARE * timeoutMs
     const answered = this.#session.isAttached
       ? within(this.#clock, answerMs, responders.drain(answerMs))

@@ -147,7 +147,7 @@ class MessagingSpans implements Telemetry {
 
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void {
     const sender = contextOf(message)
-    // Without `settled` the client settles automatically, and the active context is unrelated to the message.
+    // If `settled` is undefined, the SDK itself settles the message, and the active span is unrelated to the message.
     const isInSpan = settled !== undefined && trace.getSpan(context.active()) !== undefined
     const span = this.#tracer.startSpan(
       `${operation} ${message.topic}`,
@@ -174,8 +174,8 @@ function stopwatch(): () => number {
 }
 
 /**
- * The attributes of metrics. The conventions define the consumer group only for consumers; `send` has it because
- * dashboards that were built for release 0.2.0 select by it.
+ * Returns the attributes of an operation's metrics. OpenTelemetry's conventions define the consumer group only for
+ * consumers. `send` has that attribute too, because dashboards that were built for release 0.2.0 select by it.
  */
 function measuredBy(operation: string, type: 'send' | 'process', queue: string | undefined): Attributes {
   return {
@@ -209,7 +209,10 @@ function conversationOf(options: Traceable | undefined): Attributes {
   return typeof id === 'string' ? { 'messaging.message.conversation_id': id } : {}
 }
 
-/** The span that is active, or else the message whose handler sends this one. Browsers have no active spans. */
+/**
+ * Returns the parent context for an outgoing message: that of the active span, or else the trace `from` of the message
+ * whose handler is sending. Browsers have no active spans.
+ */
 function sendersContext(from: Trace | undefined): Context {
   const active = context.active()
   if (trace.getSpan(active) !== undefined) return active
@@ -233,7 +236,8 @@ function injected(own: Context): Trace | undefined {
 }
 
 /**
- * Returns the headers that the propagator writes for `own`. If they lack a W3C Trace Context, that of `from` is added.
+ * Returns the headers that the propagator writes for the context `own`. If `traceparent` is missing from them, the W3C
+ * Trace Context of `from` is added.
  */
 function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
   const headers = injected(own)
@@ -260,9 +264,10 @@ function withContext<O extends Traceable>(
   const headers = traceIn(own, from)
   if (!isReadable || (headers === undefined && from === undefined)) return options
   const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
-  // The client rejects headers that are not an object.
+  // Headers that have their own `traceparent` stay unchanged. So do invalid headers, which the client then rejects.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
-  // Otherwise the client would add what the handler has removed from its context, such as baggage.
+  // The headers of the incoming trace are set to undefined. Otherwise the client would add back what the handler has
+  // removed from its context, such as baggage.
   const removed = Object.fromEntries(Object.keys(from ?? {}).map((name) => [name, undefined]))
   return { ...options, headers: { ...removed, ...headers, ...given } } as O
 }

@@ -150,7 +150,8 @@ export class Session implements ConnectionCallbacks {
     this.sqsReceives = new SqsReceives(context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
-      // A group's unread messages may wait for an open transaction, which a new connection would not change.
+      // The unread messages of a stream group do not count as ready for the watchdog. They may be waiting for an open
+      // Kafka transaction, which a reconnect would not change.
       ready: (name) => this.#context.queueInfo(name).then((info) => info.ready - unreadOf(info)),
       stalled: (queue) => this.#stalled(queue),
     })
@@ -169,7 +170,7 @@ export class Session implements ConnectionCallbacks {
     return this.#connection.problem
   }
 
-  /** Throws MeshError Closed if the client takes no new messages. */
+  /** Throws MeshError Closed if the client accepts no new messages. */
   checkOpen(): void {
     if (this.phase === 'closing') throw closedError()
     if (this.phase === 'draining') throw new MeshError('Closed', 'the client is draining')
@@ -203,7 +204,8 @@ export class Session implements ConnectionCallbacks {
    */
   cancelConsumers(): void {
     for (const [consumer, each] of this.#consumers) {
-      // A pending receive must not return a message that `touched` does not list.
+      // The consumer is stopped first. Otherwise a pending receive could still return a message that the command
+      // `cancel` reports as never dispatched.
       each.stop()
       const { touched } = each
       this.publisher.command({ type: 'cancel', consumer, touched }, this.#settings.publishTimeoutMs).catch(() => {})
@@ -223,7 +225,8 @@ export class Session implements ConnectionCallbacks {
     this.receives.abandon(closed(true))
     this.#cancelAll(closed(true))
     this.settles.close(closed(true))
-    // The reason for the end, such as a revoked login, does not tell whether the cluster has applied what was sent.
+    // Items that were sent fail with the outcome `unknown`. The error that ended the session, such as a revoked login,
+    // does not tell whether the cluster has applied them.
     const unknown =
       error?.outcome === 'not-applied' &&
       new MeshError(error.code, error.message, { outcome: 'unknown', cause: error.cause })
@@ -338,7 +341,7 @@ export class Session implements ConnectionCallbacks {
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
         return this.#flushIfNeeded()
       case FrameKind.deliver: {
-        // The cluster has requeued all deliveries of the former node that the hello did not list.
+        // Deliveries from the previous node are ignored: the cluster has requeued all that the hello did not list.
         if (isPreviousNode) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
         // Deliveries of a consumer that is being cancelled are requeued by the cluster.
@@ -463,8 +466,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Cancels the remaining consumers. They belong to an adapter, which handles every end alike
-   * (client/raw/raw-client.ts).
+   * Cancels the consumers that remain when the session ends. They belong to an adapter, which treats the end of a
+   * session like any other cancellation (client/raw/raw-client.ts).
    */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)

@@ -46,7 +46,7 @@ import {
   VirtualHosts,
 } from './virtual-hosts.ts'
 
-/** The machine versions that introduced these calls. */
+/** The machine versions that introduced overrides, `route`, backups, and the history of a single queue. */
 const OVERRIDE_VERSION = 4
 const ROUTE_VERSION = 4
 const BACKUP_VERSION = 4
@@ -276,9 +276,9 @@ export class Admin {
   }
 
   /**
-   * Generates an access key for clients of Amazon SQS and SNS. It works once `setUser` has given its id to a user. Store
-   * the secret: no call returns it again. Requires the permission `admin`. Rejects with `Precondition` if the node
-   * lacks the option `accessKeySecret`.
+   * Generates an access key for clients of Amazon SQS and SNS. It works once `setUser` has given its id to a user.
+   * Store the secret: no call returns it again. Requires the permission `admin`. Rejects with `Precondition` if the
+   * node does not have the option `accessKeySecret`.
    */
   generateAccessKey(options?: CallOptions): Promise<AccessKey> {
     return generateAccessKey(this.#session, this.#settings, options)

@@ -74,7 +74,7 @@ export interface ClusterStatus {
 export interface ClusterMember {
   /** The member's id. */
   readonly id: string
-  /** Its address. Undefined if the node's option `cluster` lacks it. */
+  /** The member's address. Undefined if it is missing from the node's option `cluster`. */
   readonly url?: string
   /** True if the node has a link to the member, or is that member. */
   readonly connected: boolean

@@ -86,7 +86,10 @@ export interface Definitions {
     readonly boundTo?: readonly ExchangeSource[]
     /** The arguments with which an AMQP client has declared it. */
     readonly amqp?: AmqpDeclaration
-    /** Whether it is a compacted topic of Kafka. Like `config`, it counts only for a new stream. */
+    /**
+     * Whether the stream is a compacted topic of Kafka. Like `config`, it applies only if the import creates the
+     * stream.
+     */
     readonly compacted?: boolean
     /** The configs that Kafka's clients have set, as JSON. */
     readonly config?: string

@@ -22,7 +22,7 @@ import { preventLockout, untilLimitsApply } from './users.ts'
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]
 
-/** A command, and the part of the definitions that it comes from, for errors. */
+/** One command of an import. `about` names the part of the definitions that it comes from, for error messages. */
 interface Part {
   readonly about: string
   readonly command: ControlCommand
@@ -33,7 +33,7 @@ const COMMANDS_MAX = 100
 /** A dry run sends its commands in several queries. A query is full once it has this many bytes. */
 const QUERY_BYTES_MAX = 256 * 1024
 
-/** The definitions must have passed `readDefinitions`. */
+/** Checks the definitions with a dry run, and then imports them. They must have passed `readDefinitions`. */
 export async function importDefinitions(
   definitions: Definitions,
   session: Session,
@@ -60,7 +60,7 @@ export async function importDefinitions(
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
   const send = async ({ about, command }: Part) => {
-    // Messages may arrive through a binding before its outcome does.
+    // The binding is recorded first, since messages may arrive through it before the command's outcome does.
     if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
     await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal).catch((cause: unknown) => {
       if (!(cause instanceof MeshError)) throw cause
@@ -89,7 +89,10 @@ async function dryRun(parts: readonly Part[], dryRunQuery: DryRunQuery): Promise
   await dryRunQuery({ offset })
 }
 
-/** The error for a prefix that is in use suggests the option `adopt`, which an import does not have. */
+/**
+ * Rewrites the cluster's error for a virtual host whose prefix is in use. That error suggests the option `adopt`, which
+ * an import does not have.
+ */
 function withAdvice(message: string, command: ControlCommand): string {
   if (command.type !== 'addVirtualHost') return message
   const adopt = `meshmq vhost add '${command.virtualHost}' --adopt`
@@ -146,7 +149,10 @@ async function untilSupported(
   }
 }
 
-/** The state machine would store any expression, so the dry run does not reject an invalid one. */
+/**
+ * Has the node validate the cron expression of each schedule. The state machine would store any expression, so the dry
+ * run does not reject an invalid one.
+ */
 async function checkCronRules(
   { schedules = [] }: Definitions,
   { requests }: Session,
@@ -182,7 +188,8 @@ function setupParts({
     if (protocol !== undefined)
       add('exchange', rest.exchange, { type: 'configureExchange', exchange: rest.exchange, protocol })
   }
-  // The cluster rejects a schedule whose queue is an existing stream or group, so such schedules are imported first.
+  // The cluster rejects a schedule whose queue is an existing stream or group. So such a schedule is imported before
+  // the stream or group that it names.
   const refused = new Set([
     ...streams.map(({ stream }) => stream),
     ...queues.flatMap(({ queue, group }) => (group ? queue : [])),

@@ -54,7 +54,7 @@ export interface UserChanges {
 
 type Limits = Pick<UserChanges, 'accessKeys' | 'rights' | 'denied' | 'quotas'>
 
-/** Throws MeshError Validation if an access key, a right, a denied pattern or a quota is not valid. */
+/** Throws MeshError Validation if an access key, a permission, a denied pattern or a quota is not valid. */
 export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits): void {
   rejectUnknown('rights', rights, PERMISSIONS)
   rejectUnknown('denied', denied, Object.keys(patternPermissions))

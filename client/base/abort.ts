@@ -23,7 +23,7 @@ const watches = new WeakMap<AbortSignal, Watch>()
 
 /** Calls `callback` once if the signal is aborted from now on. The returned function cancels this. */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  // A new function for each call, since the same callback may be given twice.
+  // Each call registers a wrapper of its own, so that the same callback can be registered twice.
   const call = () => callback()
   const { callbacks } = watches.get(signal) ?? watch(signal)
   callbacks.add(call)

@@ -8,7 +8,7 @@ import type { Logger } from './logger.ts'
 
 /** How long repeats of a line are suppressed, milliseconds. */
 const QUIET_MS = 10_000
-/** The most different lines within that time. Further lines are counted together. */
+/** The maximum number of different lines that are written within `QUIET_MS`. Further lines are counted together. */
 const LINES_MAX = 20
 
 interface Line {
@@ -72,7 +72,7 @@ export class ConsoleLogger implements Logger {
   }
 }
 
-/** The fields that distinguish one problem from another. Message ids and numbers do not. */
+/** Returns the field values by which repeats of a log line are recognized. Message ids and numbers are left out. */
 function sameFields(fields: Readonly<Record<string, unknown>>): unknown[] {
   return Object.entries(fields).flatMap(([name, value]) => (name === 'id' || typeof value === 'number' ? [] : [value]))
 }

@@ -33,7 +33,7 @@ export class Deadlines {
     this.#cancel = this.#clock.setTimer(Math.max(0, deadlineMs - this.#clock.now()), () => {
       this.#earliestMs = Number.POSITIVE_INFINITY
       const earliestMs = this.#expire(this.#clock.now())
-      // `expire` may have added earlier deadlines.
+      // `expire` may have added an earlier deadline, and the timer is then already set for that one.
       if (earliestMs < this.#earliestMs) this.#arm(earliestMs)
     })
   }

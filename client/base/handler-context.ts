@@ -176,7 +176,7 @@ export class Loop implements TaskContext {
   outer: TaskContext | undefined
   #isOver = false
 
-  /** Called by `next`. From here on the loop's code runs in this context. */
+  /** Called when the loop asks its iterator for the next message. From here on the loop's code runs in this context. */
   onNext(): void {
     this.task = undefined
     let outer = context?.getStore()
@@ -192,7 +192,7 @@ export class Loop implements TaskContext {
     this.task = undefined
   }
 
-  /** Called right before the loop's promise is resolved. */
+  /** Makes the message's task the current one of the loop. Called right before the loop gets the message. */
   onMessage(task: Task): void {
     task.isLooped = true
     this.task = task
@@ -215,9 +215,10 @@ export function callersTrace(): Trace | undefined {
 }
 
 /**
- * Waits for `closing`, which closes the owners of all these tasks. If the caller is a task itself, it waits only for
- * the other tasks, and not for tasks that wait for a close as well. If only such tasks are left, the result is `early`,
- * and `closing` goes on in the background.
+ * Waits for `closing`, which closes the subscriptions or responders whose handlers `all` tracks. If the caller is a
+ * handler itself, waiting for every handler would deadlock. So it waits only for the handlers that are not awaiting a
+ * close. If only handlers that await a close are left, it resolves with `early`, and `closing` continues in the
+ * background.
  */
 export function closedFor<T>(closing: Promise<T>, all: readonly Tasks[], early: T): Promise<T> {
   const waiting = callers()

@@ -29,7 +29,7 @@ export function guarded(given: Logger): Logger {
         if (fields === undefined) logger[level](message)
         else logger[level](message, fields)
       } catch {
-        // There is no other place to report this error.
+        // The logger itself has thrown, so there is nowhere to report the error.
       }
     }
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }

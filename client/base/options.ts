@@ -139,7 +139,10 @@ export function withOptions(given: Connectable | undefined, more: PartialConnect
   return { ...more, servers: given }
 }
 
-/** `byDefault` are the servers to use if none are given. Throws MeshError Validation. */
+/**
+ * Validates the options of `connect`, and fills in the defaults. `byDefault` are the servers to use if none are given.
+ * Throws MeshError Validation.
+ */
 export function readOptions(
   given: Connectable | undefined,
   clock: Pick<Clock, 'now'>,
@@ -256,7 +259,7 @@ export function rejectUnknown(
     throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
   }
   for (const name in options) {
-    // A library may have added this name to every object, so it does not count as an option.
+    // A name that a library has added to `Object.prototype` appears on every object, and does not count as an option.
     if (known.includes(name) || options[name] === undefined || name in Object.prototype) continue
     const all = known.length === 0 ? 'takes none' : `has ${known.join(', ')}`
     throw new MeshError('Validation', `${call} has no option '${name}'; it ${all}`)
@@ -321,8 +324,8 @@ export function wholeNumber(name: string, value: number, min: number, max: numbe
 }
 
 /**
- * A whole number of milliseconds, from 0 to `max`, which is the cluster's longest delay of a nack if it is not given.
- * Fractions are rounded up. Throws MeshError Validation.
+ * Validates a delay in milliseconds from 0 to `max`, and rounds fractions up. The default of `max` is the longest delay
+ * that the cluster allows for a nack. Throws MeshError Validation.
  */
 export function delay(name: string, value: number, max: number = limits.delayMsMax): number {
   if (typeof value !== 'number' || !(value >= 0) || value > max) {

@@ -19,7 +19,7 @@ class TrackedPromise<T> extends Promise<T> {
     return Promise
   }
 
-  /** `await`, `catch`, `finally` and `Promise.all` call this method too. */
+  /** Detects that the application uses the promise. `await`, `catch`, `finally` and `Promise.all` all call `then`. */
   // biome-ignore lint/suspicious/noThenProperty: a promise has it.
   override then<A = T, B = never>(
     onFulfilled?: ((value: T) => A | PromiseLike<A>) | null,

@@ -19,7 +19,8 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   socket.onmessage = ({ data }) => {
     if (!over) handlers.onFrame(new Uint8Array(data as ArrayBuffer))
   }
-  // `close` always follows. Some WebSockets outside browsers throw the error if it has no listener.
+  // Errors are ignored, since a `close` event always follows. The listener is needed because some WebSockets outside
+  // browsers throw an error that has no listener.
   socket.onerror = () => {}
   socket.onclose = ({ code, reason }) => end(reason || (wasOpen ? `closed with code ${code}` : neverOpened()))
   return {

@@ -2,7 +2,7 @@
 
 import { errorText } from '../../wire/error-text.ts'
 
-/** The server answered with HTTP and not with a WebSocket. */
+/** Explains the HTTP status with which a server has answered instead of opening a WebSocket. */
 export function httpProblem(status: number | undefined): string {
   const answer = `HTTP ${status} in place of a WebSocket`
   switch (status) {
@@ -42,7 +42,7 @@ const certificateProblems: Readonly<Record<string, string>> = {
 export function tlsProblem(error: Error & { readonly code?: string }): string | undefined {
   const { code = '', message } = error
   if (Object.hasOwn(certificateProblems, code)) return `${certificateProblems[code]} (${code})`
-  // Node names the host and the names in the certificate.
+  // Node's error message already names the host and the hosts in the certificate.
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the certificate of the server is for other hosts: ${message}`
   if (/wrong version number|packet length too long/i.test(message))
     return 'the server does not speak TLS; ws:// is needed, or another port'

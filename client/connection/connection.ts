@@ -48,7 +48,7 @@ const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 export interface ConnectionCallbacks {
   /** Returns the hello for a socket that has just opened. */
   hello(): Hello
-  /** May throw MeshError Protocol; the socket is then dropped. */
+  /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
   /**
    * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away from.
@@ -104,7 +104,7 @@ export class Connection {
   #cancelTimer = () => {}
   readonly #heartbeat: Heartbeat
   readonly #refusals: LoginRefusals
-  /** Whether the last hello named a session. */
+  /** Whether the last hello asked to resume an existing session. */
   #resuming = false
 
   constructor(
@@ -365,7 +365,7 @@ export class Connection {
    */
   #handoverFailed(): void {
     this.#handover = undefined
-    // Without reconnects the client ends with this socket, so it stays connected for as long as it can.
+    // With `reconnect: false` the client closes when this socket does, so it stays on the stopping node to the end.
     if (this.#settings.reconnect === false) return
     this.#isLeaving = true
     this.send(encodeSessionFrame(FrameKind.leave, { ends: true }))
@@ -393,7 +393,10 @@ export class Connection {
     if (next.stage === 'paused') this.#sendHello()
   }
 
-  /** `tried` is the number of servers that have failed since the last attempt began. */
+  /**
+   * Schedules the next attempt to connect, or gives up if `reconnect` is false and allows no further one. `tried` is
+   * the number of servers that have failed since the last attempt began.
+   */
   #retry(wasAttached: boolean, error: MeshError, tried: number): void {
     const { reconnect, servers } = this.#settings
     const round = Math.floor(this.#attempts / servers.length)

@@ -18,7 +18,7 @@ const STAGGER_MS = 500
 const OPEN_MS = 5_000
 
 export interface DialerCallbacks {
-  /** May throw MeshError if the address cannot be opened at all. This ends the dialling. */
+  /** Starts to open a socket to one server. Throws MeshError if the address is invalid, which ends the dialling. */
   dial(server: number, callbacks: SocketCallbacks): ServerSocket
   /** Called with the winning socket. All others are closed. */
   opened(socket: ServerSocket): void

@@ -137,7 +137,7 @@ export async function untilSupported(
   }
 }
 
-/** Polls once. Returns undefined if the version is in force, and otherwise the error. */
+/** Queries the cluster's machine version once. Returns undefined if `version` is in force, and otherwise the error. */
 async function problemWith(
   context: FeatureGateContext,
   version: number,

@@ -56,7 +56,7 @@ export class HiddenTabClock implements Clock {
       },
     }
     const cancelTimer = this.#clock.setTimer(ms, timer.fire, kind)
-    // A virtual clock postpones periodic timers on purpose.
+    // A virtual clock postpones periodic timers on purpose, so incoming frames must not fire them as overdue.
     if (kind !== undefined && this.advance !== undefined) return cancel
     this.#timers.add(timer)
     this.#earliestMs = Math.min(this.#earliestMs, timer.atMs)

@@ -1,9 +1,9 @@
 /**
- * Tells a revoked login from a passing refusal. One node may be behind the others or have another configuration, and an
- * operator may remove a user only to add it again.
+ * Distinguishes a revoked login from a temporary refusal. One node may be behind the others or have another
+ * configuration, and an operator may remove a user only to add it again.
  */
 
-/** How long the login must have been refused, milliseconds. */
+/** How long a login must have been refused before it counts as revoked, milliseconds. */
 const GRACE_MS = 10_000
 
 export class LoginRefusals {

@@ -16,7 +16,7 @@ export interface SocketCallbacks {
 export class ServerSocket {
   /** The index of the server in the client's list. */
   readonly server: number
-  /** Its address without secrets, for errors and logs. */
+  /** The server's address without secrets, for errors and logs. */
   readonly url: string
   readonly #socket: Socket
   #callbacks: SocketCallbacks | undefined

@@ -26,7 +26,7 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
   let writer: FrameWriter | undefined
   let reason = ''
   socket.on('upgrade', (response) => {
-    // Bun has a `ws` of its own, which hides its TCP socket. Older versions emit no `upgrade` at all.
+    // Bun replaces the ws package with its own, which hides the TCP socket. Older Bun versions emit no `upgrade`.
     if (!(response.socket instanceof NetSocket)) return
     net = response.socket
     net.setNoDelay(true)
@@ -39,7 +39,7 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     handlers.onOpen()
   })
   socket.on('message', (data: RawData) => handlers.onFrame(data as Buffer))
-  // `close` always follows. Without this listener the error would end the process.
+  // An error is only recorded, since a `close` event always follows. Without this listener it would end the process.
   socket.on('error', (error) => {
     reason ||= networkProblem(error)
   })

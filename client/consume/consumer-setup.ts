@@ -30,7 +30,7 @@ export interface SetupSettings {
 export interface ConsumerContext extends SessionContext {
   readonly settles: SettleSender
   readonly ownBindings: OwnBindings
-  /** Routes the deliveries of the consumer's current incarnation to it. */
+  /** Makes the session route the deliveries for the consumer's current number (its incarnation) to this consumer. */
   register(consumer: Consumer): void
   unregister(consumer: Consumer): void
   queueInfo(queue: string): Promise<QueueInfo>
@@ -138,7 +138,7 @@ export class ConsumerSetup {
 
   async #attempt(): Promise<void> {
     const { pattern, binds, queue } = this.#settings
-    // Each session uses a new name, since the former session's queue may take a while to disappear.
+    // A private queue gets a new name in each session, since that of the previous session may still exist for a while.
     this.#queue = queue ?? `sub.${nanoid()}`
     const [declaring, consuming, binding] = await Promise.allSettled([
       this.#declare(),
@@ -146,8 +146,8 @@ export class ConsumerSetup {
       binds ? this.#command({ type: 'bind', queue: this.#queue, pattern }) : undefined,
     ])
     const rejection = reasonOf(declaring)
-    // Precondition means that the queue exists with other settings. The other two commands show whether this session
-    // may use it.
+    // If the declaration fails with Precondition, the queue exists with other settings. The results of `consume` and
+    // `bind` then show whether this session may use it.
     const isDeclared = rejection === undefined || rejection.code === 'Precondition'
     const problem = reasonOf(consuming) ?? reasonOf(binding) ?? this.#absence()
     if (problem === undefined) {
@@ -167,7 +167,7 @@ export class ConsumerSetup {
 
   /**
    * Creates the consumer. Commands that were unsent when a session was lost are sent under the next session, so a
-   * consumer that exists belongs to the current session. If its queue was lost with the former session, `consume` is
+   * consumer that exists belongs to the current session. If its queue was lost with the previous session, `consume` is
    * rejected, and the setup starts again.
    */
   async #consume(): Promise<void> {
@@ -177,7 +177,7 @@ export class ConsumerSetup {
     await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
       if (isLate || this.#resource.isOver) {
-        // The caller has stopped waiting, so the consumer would be orphaned.
+        // The caller has stopped waiting, so the new consumer is cancelled. It would otherwise be orphaned.
         this.#context.command({ type: 'cancel', consumer }, this.#context.commandTimeoutMs).catch(() => {})
         return
       }
@@ -186,7 +186,10 @@ export class ConsumerSetup {
     })
   }
 
-  /** The error if the queue was deleted before it was bound. The queue may have been declared again by then. */
+  /**
+   * Returns NotFound if the cluster has cancelled the consumer during the setup, because its queue was deleted. The
+   * binding may have succeeded nevertheless, if the queue was declared again in between.
+   */
   #absence(): MeshError | undefined {
     if (this.#consumer.incarnation !== undefined || this.#resource.isOver) return undefined
     return new MeshError('NotFound', `the queue '${this.#queue}' was deleted while it was subscribed to`)

@@ -35,7 +35,7 @@ export interface ConsumerSettings extends LeaseSettings {
 export interface ConsumerCallbacks {
   /** Buffers a delivery that has arrived. Without this method the consumer uses its own buffer. */
   buffer?(delivery: Delivery): void
-  /** Called when `take` may return a message. */
+  /** Called when a buffered message may have become available for dispatch. */
   ready(): void
   /** Called when the lease of a dispatched message is lost. */
   lost(delivery: Delivery): void
@@ -118,7 +118,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#open.size
   }
 
-  /** Whether the consumer has no open deliveries and is able to take messages. */
+  /** Whether the consumer has no open deliveries and is able to accept messages. */
   get isIdle(): boolean {
     return this.#isAttached && !this.#isStopped && !this.#isSuspended && this.#open.size === 0
   }
@@ -300,7 +300,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     delivery.isExpired = true
     delivery.abortSignal(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
     this.#callbacks.lost(delivery)
-    // A listener of the signal or of the status may have settled the message.
+    // The application may have settled the message meanwhile, from a listener of its abort signal or of the status.
     if (this.#open.get(delivery.number) === delivery) delivery.owner?.expired(delivery)
   }
 
@@ -345,8 +345,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Continues on the current attachment, old or new, and renews the leases of the open deliveries. The response reports
-   * those that were requeued meanwhile as stale.
+   * Resumes the consumer on the current attachment, old or new, and renews the leases of its open deliveries. The
+   * cluster's response reports the deliveries that were requeued meanwhile as stale.
    */
   revalidate(): void {
     this.#isAttached = true
@@ -483,7 +483,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #lose(delivery: Delivery, error: MeshError): void {
     this.#release(delivery)
     delivery.lose(error)
-    // Not reported as lost: messages that the application never saw, and those that it gave up by closing.
+    // A lost lease is not reported if the application never saw the message, was already told that the lease had
+    // expired, or gave the message up by closing.
     if (delivery.dispatchedMs === undefined || delivery.isExpired || error.code === 'Closed') return
     this.#callbacks.lost(delivery)
   }

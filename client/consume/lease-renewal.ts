@@ -21,7 +21,7 @@ import type { SettleSender } from './settle-sender.ts'
 
 /** The number of renewals within one visibility timeout. */
 const TICKS_PER_TIMEOUT = 3
-/** A tick that took this many times its interval is late, and the time of the next one is unpredictable. */
+/** A renewal timer that fires after this many times its interval is late, and may be late again by any amount. */
 const LATE_FACTOR = 1.2
 /** The longest extension because of late ticks, milliseconds. Browsers fire the timers of hidden tabs once a minute. */
 const LATE_EXTENSION_MS_MAX = 120_000
@@ -103,7 +103,8 @@ export class LeaseRenewal {
       }
       this.#expiries.add(delivery.requestedUntilMs)
     }
-    // Without `lease` no subscription gets the message: it leaves the buffer only to be requeued.
+    // The start of a redelivery is reported before its handler runs. A delivery without `lease` has no handler: it
+    // leaves the buffer only to be requeued.
     if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
   }
 
@@ -128,7 +129,7 @@ export class LeaseRenewal {
     try {
       await this.#settles.settle(this.#renewal(last, forMs, nowMs))
     } catch (error) {
-      // LeaseLost concerns only the last delivery. The response covers the others too.
+      // LeaseLost means only that the last delivery is lost. The cluster has still answered the renewals of the others.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
     for (const delivery of deliveries) delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)

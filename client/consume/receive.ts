@@ -21,7 +21,7 @@ import type { ConsumerContext } from './consumer-setup.ts'
 
 /** Options of `queue.receive`. An unknown option or an invalid value fails with `Validation`. */
 export interface ReceiveOptions {
-  /** The maximum number of messages to take, from 1 to 1,000. Default 1. */
+  /** The maximum number of messages to receive, from 1 to 1,000. Default 1. */
   readonly max?: number | undefined
   /**
    * How long to wait for the first message if none is ready (long polling), in milliseconds, up to a day. Default 0.
@@ -37,7 +37,7 @@ export interface ReceiveOptions {
    * Default: one hour. With `false` a message has one visibility timeout.
    */
   readonly autoExtend?: { readonly maxMs: number } | false | undefined
-  /** Aborts the call with `Aborted`. Messages that the call may have taken are redelivered. */
+  /** Aborts the call with `Aborted`. Messages that the call may have received are redelivered. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -185,7 +185,7 @@ class Receive implements ConsumerCallbacks {
       this.#begin(consumer, visibilityTimeoutMs)
     }
     this.#context.command(command, timeoutMs, begin, this.#settings.signal).catch((error: unknown) => {
-      // The end of the session has requeued any messages that the consumer got.
+      // A receive whose session was lost is safe to repeat: the cluster has requeued any messages that it got.
       if (error instanceof MeshError && error.code === 'SessionLost' && !this.#isAnswered) this.send()
       else this.#fail(error as MeshError)
     })
@@ -203,7 +203,8 @@ class Receive implements ConsumerCallbacks {
     if (this.#consumer.size === 0) return this.#restart()
     const messages = this.#takeAll()
     if (messages.length > 0) this.#answer(messages)
-    // An empty consumer has lost its messages meanwhile. Otherwise the confirmation of their leases is still pending.
+    // If the consumer holds no messages, all were lost meanwhile, and the receive starts over. If it holds some, they
+    // are returned once the cluster has confirmed their leases.
     else if (this.#consumer.size === 0) this.#restart()
   }
 
@@ -216,8 +217,9 @@ class Receive implements ConsumerCallbacks {
   }
 
   /**
-   * Called when the consumer no longer exists in the cluster. If its queue was deleted, the repeated command reports
-   * that. Pending settles may themselves have ended the consumer, so their outcome is unknown.
+   * Called when the consumer no longer exists in the cluster. A receive that has not returned yet is sent again, and
+   * fails then if its queue was deleted. The outcome of pending settles is unknown, since they may themselves have
+   * ended the consumer.
    */
   cancelled({ message }: MeshError): void {
     this.#endConsumer(new MeshError('LeaseLost', `the receive is over: ${message}`))
@@ -229,7 +231,7 @@ class Receive implements ConsumerCallbacks {
     const wasCreated = this.#consumer.incarnation !== undefined
     this.#endConsumer(error)
     if (this.#isAnswered) this.#onEnd()
-    // If the consumer was not created yet, the command fails together with the session.
+    // The receive is sent again only if its consumer existed. Otherwise its command is pending, and fails by itself.
     else if (wasCreated) this.send()
   }
 
@@ -252,7 +254,7 @@ class Receive implements ConsumerCallbacks {
 
   #begin(incarnation: number, visibilityTimeoutMs: unknown): void {
     if (this.#isAnswered) {
-      // The caller has stopped waiting.
+      // The call has already ended, so the consumer that the cluster has just created is cancelled.
       this.#sendCancel(incarnation)
       return
     }
@@ -310,8 +312,8 @@ class Receive implements ConsumerCallbacks {
   }
 
   /**
-   * The cluster ends the consumer by itself when the last delivery is settled. Until that settle is confirmed, the
-   * deliveries count as held.
+   * Ends the receive once the cluster has confirmed the settles of all its messages; until then they count as held. If
+   * all deliveries have arrived (`isComplete`), the cluster ends the consumer by itself. Otherwise it is cancelled.
    */
   async #endWhenSettled(isComplete: boolean): Promise<void> {
     await this.#consumer.finished()

@@ -73,7 +73,7 @@ class SqsReceive {
   readonly #onEnd: () => void
   readonly #cancelDeadline: () => void
   readonly #deliveries: IncomingDelivery[] = []
-  /** Undefined until the cluster has ended the wait. */
+  /** The receipts of the messages that the cluster has assigned to this receive. Undefined until its wait has ended. */
   #receipts: readonly ReceivedRow[] | undefined
   #resolve!: (result: ReceivedMessage[] | MeshError) => void
 
@@ -156,7 +156,9 @@ class SqsReceive {
     this.end(new MeshError(code, `receive from '${this.#queue}': no answer before the deadline; ${message}`))
   }
 
-  /** Never rejects: if the command fails, a deadline has the same effect. */
+  /**
+   * Sends a command and ignores its failure, since a deadline in the cluster then has the same effect as the command.
+   */
   async #send(command: ControlCommand): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs).catch(() => {})
   }

@@ -7,8 +7,8 @@ import { isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**
- * Throws MeshError PayloadTooLarge, or Validation with the path of a value that cannot be encoded (`body.items[3].done
- * is a function`). The message continues the trace, unless its own headers name another one.
+ * Encodes a message, and adds the current trace unless the message's own headers name another one. Throws MeshError
+ * PayloadTooLarge, or Validation with the path of a value that cannot be encoded (`body.items[3].done is a function`).
  */
 export function encodeChecked(
   body: unknown,

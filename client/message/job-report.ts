@@ -1,4 +1,7 @@
-/** Builds the reports on a delivery from a queue that keeps results, and paces those about its progress. */
+/**
+ * Builds job reports, which tell a queue with the setting `results` about the start, progress or result of a job. Also
+ * limits the rate of progress reports.
+ */
 import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
@@ -10,9 +13,9 @@ import type { Settlement } from './settlement.ts'
 
 const nothing = new Uint8Array(0)
 
-/** Throws MeshError PayloadTooLarge or Validation. */
+/** Builds a job report of this kind, with `given` as its value. Throws MeshError PayloadTooLarge or Validation. */
 export function reportOf({ session, sequence }: IncomingDelivery, kind: ReportKind, given?: unknown): JobReport {
-  // The encoded value may share a buffer with other messages, and is kept until the cluster confirms it.
+  // The encoded value is copied, since it may share a buffer with other messages and is kept until it is confirmed.
   const value =
     given === undefined ? nothing : new Uint8Array(encodeChecked(given, undefined, undefined, limits.resultBytesMax))
   return { kind, session, sequence, value }

@@ -109,7 +109,8 @@ export abstract class LazyContent {
   }
 
   /**
-   * For JSON.stringify and for loggers that use it. Values that JSON lacks are converted to their nearest JSON form.
+   * For JSON.stringify and for loggers that use it. Values that JSON cannot represent are converted to their nearest
+   * JSON form.
    */
   toJSON(): Record<string, unknown> {
     const { body, ...fields } = this.#shown()

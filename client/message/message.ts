@@ -97,7 +97,7 @@ export interface Message<T = unknown> {
   readonly priority: number
   /**
    * Only for queues with `singleActive`: a number that rises each time another consumer becomes active. A database can
-   * use it to reject late writes of a former consumer.
+   * use it to reject late writes of a previous consumer.
    */
   readonly fencingToken: number | undefined
   /** When the cluster accepted the message. Timestamps go back if the cluster's clock is set back by more than 2 s. */
@@ -230,7 +230,7 @@ export class Delivery extends LazyContent implements JobMessage {
   row: IncomingDelivery
   /** The subscription to which the message was dispatched. */
   owner: DeliveryOwner | undefined
-  /** The settings of that subscription. Undefined: those of the consumer apply. */
+  /** The lease settings of the subscription that got the message. If undefined, those of the consumer apply. */
   lease: LeaseSettings | undefined
   readonly #idPrefix: string
   /** `enlisted`: the message is part of a transaction that has no outcome yet. */
@@ -240,8 +240,7 @@ export class Delivery extends LazyContent implements JobMessage {
   #progress: ProgressSender | undefined
   #controller: AbortController | undefined
   /**
-   * When the message was dispatched; undefined while it is buffered. This time and the next ones are by the client's
-   * clock.
+   * When the message was dispatched; undefined while it is buffered. All times of a delivery are by the client's clock.
    */
   dispatchedMs: number | undefined
   /** The message's position in the order of arrival, over all consumers that this client has on the queue. */
@@ -331,8 +330,8 @@ export class Delivery extends LazyContent implements JobMessage {
   }
 
   /**
-   * Timestamps decide only where nothing else can, since the cluster's clock may be set back. Returns false for messages
-   * whose order is unknown.
+   * Whether this message is later in the queue than `other`; false if their order is unknown. Timestamps are compared
+   * only if sequence and delivery numbers do not decide, since the cluster's clock may be set back.
    */
   #isYoungerThan(other: Delivery): boolean {
     if (this.row.session === other.row.session) return this.row.sequence > other.row.sequence
@@ -384,8 +383,8 @@ export class Delivery extends LazyContent implements JobMessage {
   }
 
   /**
-   * Makes the message part of a transaction. Until that has its outcome, nothing else can settle the message, and this
-   * client holds it. Throws if the message cannot be settled.
+   * Makes the message part of a transaction. Until the transaction has its outcome, this client holds the message, and
+   * nothing else can settle it. Throws if the message cannot be settled.
    */
   enlist(): DeliveryAck {
     const problem = this.#problem()
@@ -403,8 +402,8 @@ export class Delivery extends LazyContent implements JobMessage {
   }
 
   /**
-   * If the message is part of a transaction, calls `then` when that has its outcome or the message is lost. Otherwise
-   * returns false.
+   * If the message is part of a transaction, registers `then` to be called when the transaction has its outcome or the
+   * message is lost. Otherwise returns false.
    */
   afterTransaction(then: AfterTransaction): boolean {
     if (this.#state !== 'enlisted') return false

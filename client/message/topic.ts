@@ -17,7 +17,7 @@ export interface Topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer>
   readonly answerSchema?: StandardSchema<Answer, AnswerGiven> | undefined
 }
 
-/** The type of a body that is sent to a topic. Plain strings take any body. */
+/** The type of a body that is sent to a topic. A topic that is a plain string accepts any body. */
 export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, infer Given> | undefined }
   ? Given
   : unknown

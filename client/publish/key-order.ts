@@ -3,7 +3,7 @@
  * asynchronous, or the cluster is being upgraded. Messages with other keys, or without a key, do not wait for them.
  */
 
-/** The position of a call among those with its keys. */
+/** The position of a call in the order of all waiting calls that share an ordering key with it. */
 export interface Position {
   /** Resolves when all earlier calls with these keys were sent or have failed. Undefined: there are none. */
   readonly earlier: Promise<unknown> | undefined

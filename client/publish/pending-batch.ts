@@ -4,7 +4,7 @@ import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { PendingCall, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
-/** Where and when the batch was stored. A producer's duplicate gets the result of the first one. */
+/** Where and when the batch was stored. A batch that a producer has sent twice gets the result of its first copy. */
 export interface BatchAck {
   readonly offset: number
   readonly wallMs: number

@@ -35,7 +35,7 @@ export type PositionAck = PubAck & { readonly index: number; readonly position: 
 
 export type Result = NonNullable<OutcomeNotice['result']>
 
-/** `isLate` is true if the command's promise has already failed, at its deadline or by an abort. */
+/** Gets a command's result. `isLate` is true if the command's promise has already failed by a timeout or an abort. */
 export type OnResult = (result: Result, isLate: boolean) => void
 
 /** An encoded message with its destination. */
@@ -43,7 +43,6 @@ export interface Packed {
   /** A topic, or one queue (wire/model/destination.ts). */
   readonly destination: string
   readonly bytes: Uint8Array
-  /** Undefined for most messages. */
   readonly attributes: MessageAttributes | undefined
 }
 
@@ -95,7 +94,10 @@ export class PublishItem implements Outgoing {
   }
 }
 
-/** Builds the confirmation. The `result` of an append has its offset, and that of a duplicate the first message with its `dedupId`. */
+/**
+ * Builds the confirmation of a publish from the cluster's `result`. For an append the result has the offset. For a
+ * duplicate it identifies the first message with the same `dedupId`.
+ */
 export function ackOf(identity: SessionIdentity, sequence: number, result: Result | undefined): PubAck {
   if (result === undefined) return { id: identity.messageId(sequence) }
   const { partition, offset, index, position } = result

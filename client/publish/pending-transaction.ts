@@ -27,7 +27,7 @@ export interface TransactionContent {
   readonly builder: PublishFrameBuilder
   /** Number of published messages. The frame has one empty message if there are none. */
   readonly messages: number
-  /** The keys of those messages. */
+  /** The ordering keys of the published messages. */
   readonly keys: readonly string[]
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
@@ -71,7 +71,7 @@ export function contentOf(
 export class PendingTransaction extends PendingCall<TransactionResult> implements Outgoing {
   /** Holds the transaction's messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
-  /** One item for each sequence of the frame. */
+  /** One pending item for each sequence number that the transaction's frame uses. */
   readonly parts: readonly Outgoing[]
   readonly #identity: SessionIdentity
   readonly #messages: number
@@ -99,7 +99,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   applied(index: number, sequence: number, result: Result | undefined): void {
     this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
     if (result?.index !== undefined) this.#place = { index: result.index, position: result.position! }
-    // Duplicates are reported before the other messages.
+    // The cluster reports duplicates before the other messages, so the transaction resolves only once all have an id.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
     this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#place })
@@ -120,7 +120,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   #decide(rejection: MeshError | undefined): void {
     if (this.#isDecided) return
     this.#isDecided = true
-    // A full disk or queue is no failure of the handler that made the transaction.
+    // If a handler throws the error for a full disk or queue, that attempt does not count as a failure of its message.
     if (rejection?.code === 'DiskFull' || rejection?.code === 'QueueFull') exemptFromFailure(rejection)
     this.#onDecided(rejection)
   }

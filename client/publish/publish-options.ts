@@ -97,8 +97,8 @@ export const APPEND_OPTIONS: readonly string[] = [
 ]
 
 /**
- * Returns undefined if the message has no attributes, which is the common case. `requiresQueue` is the default of
- * `requireQueue`. Throws MeshError Validation.
+ * Converts the options of a message to its attributes. Returns undefined if it has none, which is the common case.
+ * `requiresQueue` is the default of the option `requireQueue`. Throws MeshError Validation.
  */
 export function attributesOf(
   options: MessageOptions | undefined,

@@ -390,8 +390,8 @@ export class Publisher {
   }
 
   /**
-   * Returns undefined if the cluster already accepts messages of this size. The machine version that it waits for also
-   * includes message attributes and `send`.
+   * Returns a function that waits until the cluster accepts a message of this size, or undefined if it already does.
+   * The machine version for large messages also has message attributes and `send`.
    */
   #untilSizeSupported({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
@@ -495,7 +495,7 @@ export class Publisher {
     const { code, message, isAttached } = this.#context.problem()
     if (isSent)
       return new MeshError(code, `${what}: no outcome before the deadline; ${message}`, { outcome: 'unknown' })
-    // The client is attached and the item is still unsent: earlier items fill the whole window.
+    // An item that is unsent although the client is attached was held back by the limit on items in flight.
     const reason = isAttached ? 'Overloaded' : code
     return new MeshError(reason, `${what}: not sent before the deadline; ${message}`, { outcome: 'not-applied' })
   }

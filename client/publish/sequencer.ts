@@ -45,7 +45,7 @@ export interface Outgoing {
   readonly attributes: MessageAttributes | undefined
   /** Only for a transaction: its own frame, until that is sent. */
   builder?: PublishFrameBuilder | undefined
-  /** Only for a transaction: an item for each sequence of that frame. */
+  /** Only for a transaction: one item for each sequence number that its frame uses. */
   readonly parts?: readonly Outgoing[]
   /** The bytes that the item counts against the client's buffer. */
   readonly charge: number
@@ -72,7 +72,7 @@ interface SentFrame {
   completed: number
 }
 
-/** The outcome of an append also covers the `count` − 1 messages after it, which have the next offsets. */
+/** Completes a range of appends from one outcome, which covers `count` messages with consecutive offsets. */
 function completeAppends(
   { first, items }: SentFrame,
   sequence: number,
@@ -209,8 +209,8 @@ export class Sequencer {
   }
 
   /**
-   * Sends as many items as the window allows. Only allowed while attached. `isCopied`: `send` keeps no large frame, so
-   * its buffer can be reused once the frame has its outcomes.
+   * Sends as many items as the limits on items in flight allow. Only allowed while attached. `isCopied` is true if
+   * `send` keeps no reference to a large frame, so that its buffer can be reused once the frame has its outcomes.
    */
   flush(send: (frame: Uint8Array) => void, isCopied = false): void {
     if (this.#isProbing) {
@@ -310,8 +310,9 @@ export class Sequencer {
   }
 
   /**
-   * The maximum number of items in flight. Each duplicate and each refused message has an outcome, and the cluster keeps a limited
-   * number of those. Messages beyond that number would be written to the log without effect, and sent again.
+   * The maximum number of items in flight. The cluster retains an outcome for each duplicate and each rejected message,
+   * up to a limit for each session. Messages beyond that limit would be written to the log without effect, and sent
+   * again.
    */
   get #window(): number {
     if (this.#lastSequence >= this.#limitedUntil) return this.#inFlightMax

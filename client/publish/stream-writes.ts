@@ -10,7 +10,10 @@ import { type AppendOptions, attributesOf } from './publish-options.ts'
 
 /** Options of `store.set` and `tx.set`. */
 export interface SetOptions {
-  /** The key is deleted after this many milliseconds, up to a year. Default: never, also if its former value had a TTL. */
+  /**
+   * The key is deleted after this many milliseconds, up to a year. Default: never, also if its previous value had a
+   * TTL.
+   */
   readonly ttlMs?: number | undefined
   /** The write fails with `Conflict` unless the value of the key has this revision. `null`: unless the key has no value. */
   readonly ifRevision?: number | null | undefined
@@ -40,7 +43,9 @@ export function storeWrite(
   return { destination: storeDestination(store), bytes, attributes: { ...attributes, stream: store, keyWrite } }
 }
 
-/** A store may have the empty key, from a message with an empty routing key. */
+/**
+ * Validates a key that a store may already have. That includes the empty key, from a message with an empty routing key.
+ */
 export function storedKeyOf(key: unknown): string {
   return key === '' ? '' : checkText('key', key)
 }

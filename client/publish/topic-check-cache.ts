@@ -10,7 +10,6 @@ export class TopicCheckCache {
     this.#check = check
   }
 
-  /** Throws MeshError Validation. */
   check(name: string): void {
     if (this.#known.has(name)) return
     this.#check(name)

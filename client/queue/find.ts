@@ -89,7 +89,7 @@ async function findInQueues(query: FindQuery, sought: MessageSearch): Promise<Fo
   }
 }
 
-/** Throws MeshError Validation. */
+/** Parses a message id into its publisher's session and sequence number. Throws MeshError Validation. */
 export function readId(id: unknown, prefix: string): { session: number; sequence: number } {
   const ofUuid = idOfUuid(String(id), prefix)
   if (ofUuid !== undefined) return ofUuid

@@ -72,7 +72,7 @@ export class JobQueries {
   readonly #session: Session
   readonly #settings: Settings
 
-  /** Throws MeshError Validation. */
+  /** Throws MeshError Validation if the queue's name is invalid. */
   constructor(queue: string, session: Session, settings: Settings) {
     checkQueueName(queue)
     this.#queue = queue
@@ -145,7 +145,8 @@ export class JobQueries {
     const { idPrefix } = settles
     const query = { ...fields, name: this.#queue, consistent: true }
     const rows = (await requests.query(what, query, { signal, timeoutMsMax })) as readonly JobRow[]
-    // A query is sent again after a reconnect, and another cluster may have a job with the same numbers.
+    // After a reconnect the query may have gone to another cluster, where an unrelated job may have the same session
+    // and sequence number.
     if (settles.idPrefix !== idPrefix)
       throw new MeshError('Precondition', 'the client is now connected to another cluster')
     return rows.map((row) => jobOf(row, idPrefix))

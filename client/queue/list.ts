@@ -113,7 +113,7 @@ function dateOf(ms: number | undefined): Date | undefined {
   return ms === undefined ? undefined : new Date(ms)
 }
 
-/** Throws MeshError Validation. */
+/** Validates the options of `queue.list`. Throws MeshError Validation. */
 export function readListOptions(options: ListOptions | undefined) {
   rejectUnknown('list', options, ['state', 'after', 'max', 'origin', 'reason', 'signal'])
   const { state = 'ready', after, max } = options || {}

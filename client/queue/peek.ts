@@ -75,14 +75,14 @@ export class Stored extends LazyContent implements StoredMessage {
   }
 }
 
-/** Throws MeshError Validation. */
+/** Validates the options of `queue.peek`. Throws MeshError Validation. */
 export function readPeekOptions(options: PeekOptions = {}) {
   rejectUnknown('peek', options, ['max', 'origin', 'reason', 'signal'])
   const { max, signal } = options
   return { max: integer('max', max, 1, PEEK_MESSAGES_MAX), ...readFilter(options), signal }
 }
 
-/** Throws MeshError Validation. */
+/** Validates a filter for dead letters. Throws MeshError Validation. */
 export function readFilter({ origin, reason }: DeadLetterFilter): DeadLetterFilter {
   if (origin !== undefined) checkQueueName(origin)
   if (reason !== undefined && !deathReasons.includes(reason)) {

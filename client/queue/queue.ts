@@ -88,7 +88,7 @@ export interface DeadLetterCount {
 /** The maximum number of consumers that a node returns for one query. */
 const CONSUMERS_MAX = 1_000
 
-/** The machine versions that introduced these calls. */
+/** The machine versions that introduced changes of settings, commands such as `pause`, and queries such as `peek`. */
 const CONFIGURE_VERSION = 4
 const OPERATE_VERSION = 4
 const DEAD_LETTERS_VERSION = 4
@@ -413,7 +413,7 @@ export class Queue<T = Body, Given = T> {
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
     }
-    // Release 0.1.0 also compares the settings that the call omits, and uses their defaults for that.
+    // In release 0.1.0, declaring an existing queue also compares the settings that the call omits, as their defaults.
     try {
       await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
     } catch (error) {

@@ -56,7 +56,7 @@ const REDRIVE_VERSION = 4
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
 
-/** The highest values that the cluster accepts. */
+/** The highest values of the options `perSecond` and `max` that the cluster accepts. */
 const PER_SECOND_MAX = 1_000_000
 const MOVED_MAX = 1_000_000_000
 
@@ -81,7 +81,7 @@ export async function redrive(
   checkQueueName(queue)
   const { to } = options
   if (to !== undefined) checkQueueName(to)
-  // A list that is undefined by mistake must not move all dead letters.
+  // The test uses `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
   if ('ids' in options) {
     if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
     return await new SingleMessageCall(queue, session, timeoutMs).redrive(options)
@@ -119,7 +119,7 @@ async function transfer(
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
   const onResult: OnResult = ({ redrive }, isLate) => {
-    // The call has already failed, so the redrive must not run on unobserved.
+    // If the cluster starts the redrive after the call has failed, the redrive is ended, since no caller observes it.
     if (isLate) void end(redrive as number)
   }
   const result = await session.publisher.command(command, leftMs, onResult, signal)

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type QueueSettingName, queueSettingProblem, queueSettings } from '../../wire/model/queue-settings.ts'
 
-/** Throws MeshError Validation. Null is valid for a setting that can change, and unsets it. */
+/** Throws MeshError Validation for an invalid value of a queue setting. Null unsets a setting that can change. */
 export function checkSetting(name: string, value: unknown): void {
   if (value === null && !queueSettings[name as QueueSettingName].isFixed) return
   rejectProblem(queueSettingProblem(name as QueueSettingName, value))
@@ -36,7 +36,7 @@ export async function withDifferences(
   }
   compare('durable', stats.durable, durable)
   compare('exclusive', stats.exclusive, exclusive)
-  // The queue has been replaced meanwhile.
+  // If no setting differs, the queue has been replaced since the rejection.
   if (differences.length === 0) return rejection
   const { code, outcome, message } = rejection
   // An exclusive queue may belong to another session, and the rejection says so.

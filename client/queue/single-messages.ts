@@ -101,8 +101,8 @@ export class SingleMessageCall {
   }
 
   /**
-   * One try is enough: if the message has moved between the two steps, it was not delayed at some moment during the
-   * call.
+   * Makes a delayed message due now. It needs no retry: if the message has moved between the search and the command, it
+   * was not delayed at some moment during the call.
    */
   async promote(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
     const rows = await this.#locate(await this.#beginWith('promote', selector, options))
@@ -114,7 +114,10 @@ export class SingleMessageCall {
     return (await this.#change({ type: 'promoteMessages' }, delayed)).count > 0
   }
 
-  /** There is one try for each message, since a second one could move a message that has failed again meanwhile. */
+  /**
+   * Redrives the dead letters with these ids. It never retries a message, since a retry could move one that was
+   * redriven and has failed again meanwhile.
+   */
   async redrive(options: ChosenDeadLetters): Promise<number> {
     const { ids, to, onProgress } = options
     if (!Array.isArray(ids))
@@ -205,7 +208,10 @@ export class SingleMessageCall {
     return this.#session.requests.query(what, query, { signal: this.#signal }) as Promise<MessagePage>
   }
 
-  /** Resolves with the numbers of changed messages, and of those whose target queue was full. */
+  /**
+   * Applies a change to the located messages. Resolves with the number of changed messages, and the number of those
+   * whose target queue was full.
+   */
   async #change(
     change: Pick<Change, 'type'>,
     rows: readonly QueuedMessage[],

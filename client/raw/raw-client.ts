@@ -57,7 +57,7 @@ export class RawClient {
     await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs)
   }
 
-  /** So many bytes wait for their outcome that further batches should wait. */
+  /** True if so many bytes are waiting for their outcome that the adapter should delay further batches. */
   get isBusy(): boolean {
     return this.#session.publisher.isBusy
   }
@@ -88,12 +88,12 @@ export class RawClient {
     return this.#session.settles.idPrefix
   }
 
-  /** `onResult` is called when the command is applied, before any later frame from the cluster is processed. */
+  /** Sends a control command. `onResult` is called when it is applied, before any later incoming frame is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
     return this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)
   }
 
-  /** The node rejects queries under backpressure. They are retried until the command deadline. */
+  /** Sends a query. If the node rejects it with Overloaded, it is retried until the command deadline. */
   async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
     const { clock, commandTimeoutMs } = this.#context
     const deadlineMs = clock.now() + commandTimeoutMs

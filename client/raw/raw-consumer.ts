@@ -17,7 +17,7 @@ import { RawDelivery } from './raw-delivery.ts'
 export interface RawConsumeOptions {
   /** The maximum number of messages in flight, up to `limits.consumerPrefetchMax`. */
   readonly prefetch: number
-  /** Consumers with the same number share the limit of `limitChannel`. */
+  /** Consumers with the same channel number share one prefetch limit, which the command `limitChannel` sets. */
   readonly channel?: number | undefined
   /** The queue must have no other consumer. */
   readonly exclusive?: boolean
@@ -28,7 +28,7 @@ export interface RawConsumeOptions {
 /** The adapter's callbacks for one consumer. */
 export interface RawConsumerCallbacks {
   /**
-   * True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered.
+   * True once the adapter accepts no more messages. Further messages stay buffered, and so count as never delivered.
    */
   isClosing?(): boolean
   /** Delivers a message. Not called before the promise of `consume` has resolved. */
@@ -152,7 +152,7 @@ export class RawConsumer implements ConsumerCallbacks {
     if (!isExpected) this.#callbacks.cancelled(error)
   }
 
-  /** The cluster ends the consumer by itself when its last delivery is settled. */
+  /** Unregisters a cancelled consumer once all its deliveries are settled. The cluster then ends it by itself. */
   async #endWhenSettled(): Promise<void> {
     await this.#consumer.finished()
     await this.#context.settles.barrier()
@@ -165,7 +165,7 @@ export class RawConsumer implements ConsumerCallbacks {
     this.#consumer.end(error)
   }
 
-  /** Never rejects: if the command fails, the end of the session has the same effect. */
+  /** Sends a command and ignores its failure, since the end of the session then has the same effect as the command. */
   async #command(command: Parameters<ConsumerContext['command']>[0], onResult?: OnResult): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs, onResult).catch(() => {})
   }

@@ -20,7 +20,7 @@ export class RawDelivery {
     return this.#delivery.row
   }
 
-  /** The routing key if the message was published to an exchange. */
+  /** The topic of the message, or its routing key if it was published to an exchange. */
   get topic(): string {
     return this.row.topic
   }

@@ -1,6 +1,6 @@
 /**
- * Sends broadcasts, and passes those that arrive to their listeners (wire/frames/broadcast.ts). A node knows a listener only
- * as long as its socket, so listeners are registered again on each new one.
+ * Sends broadcasts, and passes those that arrive to their listeners (wire/frames/broadcast.ts). A node forgets a
+ * client's listeners when its socket closes, so they are registered again on each new socket.
  */
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -50,9 +50,15 @@ export interface ListenOptions {
 export interface Listener extends AsyncDisposable {
   /** The pattern of its topics. */
   readonly pattern: string
-  /** Resolves when it is closed. Rejects if it could not be registered again after a reconnect, or if its login or permission is revoked. */
+  /**
+   * Resolves when the listener is closed. Rejects if it could not be registered again after a reconnect, or if its
+   * login or permission is revoked.
+   */
   readonly closed: Promise<void>
-  /** Its handler gets no more messages. Resolves when its node has forgotten it. Never rejects. */
+  /**
+   * Closes the listener, so that its handler gets no more messages. Resolves when the node has removed it. Never
+   * rejects.
+   */
   close(): Promise<void>
 }
 
@@ -217,7 +223,9 @@ class ActiveListener implements Listener {
   readonly #context: SessionContext
   readonly #unregister: () => Promise<void>
   readonly #waiting = new Deque<{ readonly topic: string; readonly bytes: Uint8Array } | { missed: number }>()
-  /** The last item of `#waiting`, if that is a gap. Its count is NaN if it is not known. */
+  /**
+   * The last item of `#waiting`, if that item stands for missed messages. `missed` is NaN if their number is unknown.
+   */
   #gap: { missed: number } | undefined
   #bytes = 0
   #isRunning = false
@@ -280,7 +288,7 @@ class ActiveListener implements Listener {
 
   async close(error?: MeshError): Promise<void> {
     this.#isClosed = true
-    // After a failure there may be no connection to wait for.
+    // After an error `closed` is rejected at once, since unregistering needs a connection, and there may be none.
     if (error !== undefined) this.outcome.settle(error)
     await this.#unregister()
     this.outcome.settle(undefined)

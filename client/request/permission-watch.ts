@@ -1,6 +1,7 @@
 /**
- * Ends the responders and listeners whose user may no longer get any of their topics. The cluster checks each message, and
- * silently passes them over. So the client polls its permissions while the application waits for such a `closed`.
+ * Ends the responders and listeners whose user has lost the permission for all their topics. The cluster checks each
+ * message, and skips such receivers without telling them. So the client polls its permissions while the application
+ * waits for the promise `closed` of a responder or listener.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { covers, overlaps, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'

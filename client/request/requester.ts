@@ -32,7 +32,7 @@ import { TopicCheckCache } from '../publish/topic-check-cache.ts'
 
 /** The most pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
-/** The number of timed-out or aborted requests that the list of unsent ones may always contain. */
+/** This many timed-out or aborted requests may always stay in the list of unsent requests before it is cleaned up. */
 const UNSENT_OVER_MAX = 1024
 /**
  * This many requests are flushed before their event-loop turn ends, so that the node and the responders work while the
@@ -162,7 +162,7 @@ export class Requester {
     this.#earlyCount = 2 * count
   }
 
-  /** Resolves with the answer's value. */
+  /** Sends a read-only query to the node, and resolves with the value in its response. */
   query(
     what: Query['what'],
     options: Omit<Query, 'id' | 'what'>,
@@ -227,7 +227,7 @@ export class Requester {
       if (waiting === undefined) continue
       if (bytes === null) {
         const error = code ?? 'Remote'
-        // Only a responder's own error becomes the cause. All other texts are the cluster's.
+        // Only an error that a responder threw (`Remote`) becomes the `cause`. All other errors come from the cluster.
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
         waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
       } else {

@@ -101,7 +101,7 @@ export class Responders {
     return responder
   }
 
-  /** Takes requests that were sent to this client. */
+  /** Handles the requests that the node has sent to this client. */
   requested(items: readonly RequestedItem[]): void {
     const wallMs = this.#context.clock.wallMs()
     for (const item of items) this.#take(item, wallMs)
@@ -129,7 +129,7 @@ export class Responders {
       return this.#failed(running, error)
     }
     if (!isPromised) return this.#answered(running, returned)
-    // A library's promise may call back twice, or throw. A promise of the language does neither.
+    // A library's promise may call back twice or throw, so it is wrapped in a native promise, which does neither.
     Promise.resolve(returned).then(
       (answer) => this.#answered(running, answer),
       (error: unknown) => this.#failed(running, error),
@@ -158,7 +158,7 @@ export class Responders {
     return this.#running.length
   }
 
-  /** Takes no more requests. Resolves when the others are answered, or at the deadline. */
+  /** Stops accepting requests. Resolves when the running requests are answered, or at the deadline. */
   async drain(timeoutMs: number): Promise<void> {
     await Promise.all(this.#responders.map((responder) => responder.close({ timeoutMs })))
   }
@@ -286,7 +286,7 @@ class Responder implements Subscription {
   /** The number that the cluster gave the listener; undefined while the cluster has no such listener. */
   listener: number | undefined
   readonly resource: SessionResource
-  /** Aborts the first `listen`. */
+  /** Aborts the command `listen` that first registers the responder. Undefined after that. */
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
 

@@ -22,7 +22,7 @@ const RETRY_MS = 250
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt'> {
   /** The prefix of the cluster's message ids. */
   readonly idPrefix: string
-  /** The `source` of the reader's positions. */
+  /** Identifies the stream among those of all clusters. It is the first part of the reader's positions. */
   readonly source: string
   /** The start offsets at the time of opening, with each `OLDEST_OFFSET` replaced by a real offset. */
   readonly resolved: readonly number[]

@@ -56,7 +56,7 @@ export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signa
   readonly follow: boolean
 }
 
-/** Throws MeshError Validation. */
+/** Validates the options of `stream.read`. Throws MeshError Validation. */
 export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
   rejectUnknown('read', options, ['from', 'key', 'follow', 'onGap', 'signal'])
   const { from = 'first', follow, onGap, signal } = options

@@ -202,8 +202,8 @@ export class Store<T = Body> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({ key: isOptions(keys) ? undefined : keys, signal: signalOf(options) })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
-      // Only these errors end the call. The reader survives an outage by itself, but would not notice that the stream
-      // is not a store.
+      // The stats are queried to check that the stream is a store, which the reader would not notice. Other errors,
+      // such as an outage, are ignored here, since the reader handles them itself.
       if (error.code === 'Precondition' || error.code === 'Validation') throw error
     })
     for await (const message of new Reader<T>(this.name, this.#session, this.#settings, { ...read, ...filter })) {

@@ -33,7 +33,7 @@ export class Dispatcher {
   #isDispatching = false
   #needsPass = false
 
-  /** Without a name the queue is private to this session, and its only subscription takes every message. */
+  /** Without a name the queue is private to this session, and its only subscription gets every message. */
   constructor(name: string | undefined, context: ConsumerContext) {
     this.#buffers = new PatternBuffers(name !== undefined, (topic) => this.#undeliverable.adopt(topic))
     this.#undeliverable = new Undeliverable(
@@ -83,7 +83,7 @@ export class Dispatcher {
         this.#dispatchPass()
       }
     } finally {
-      // The loop calls the application's logger, which may throw.
+      // The flag is reset in `finally`, because dispatching calls the application's logger, which may throw.
       this.#isDispatching = false
     }
     if (this.#closing.length > 0) void this.#dropIdle()

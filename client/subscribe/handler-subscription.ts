@@ -63,7 +63,8 @@ export class HandlerSubscription extends BaseSubscription {
   protected ended(): void {}
 
   #handled(delivery: Delivery, task: Task, result: unknown): void {
-    // The handler may not have awaited its transaction.
+    // The handler may have returned without awaiting a transaction that settles the message. If the cluster rejects
+    // that transaction, the message is settled as if the handler had thrown the rejection.
     this.#finish(delivery, task, (rejection) =>
       rejection === undefined ? acceptedWith(result) : this.#settlementOf(delivery, rejection),
     )

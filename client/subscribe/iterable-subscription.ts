@@ -24,7 +24,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   /** Set for a `for await` loop, which calls `next` when it has finished the previous message. */
   #loop: Loop | undefined
   #waiting: Waiting[] = []
-  /** Undefined while the subscription is open. */
+  /** How the subscription has ended. Undefined while it is open. */
   #result: { error: MeshError | undefined } | undefined
   #cancelWarning: (() => void) | undefined
 
@@ -63,7 +63,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return this
   }
 
-  /** True if a `for await` loop takes the messages. */
+  /** True if a `for await` loop reads the messages. */
   get isLooped(): boolean {
     return this.#loop !== undefined
   }

@@ -12,7 +12,7 @@ import type { Delivery, DeliveryOwner, LeaseSettings } from '../message/message.
 export interface Subscriber extends DeliveryOwner {
   readonly pattern: string
   readonly lease: LeaseSettings
-  /** Whether the subscription can take a message now. */
+  /** Whether the subscription can accept a message now. */
   readonly hasCapacity: boolean
   /** Whether the subscription has run past a visibility timeout, and has not recovered since. */
   readonly isOverdue: boolean
@@ -75,7 +75,7 @@ export class PatternBuffer {
 export class PatternBuffers {
   readonly #bySubscribers = new Map<string, PatternBuffer>()
   readonly #byTopic = new Map<string, PatternBuffer>()
-  /** Undefined if every subscriber takes every message. */
+  /** Tests whether a topic matches a pattern. Undefined for a private queue, whose subscriber gets every message. */
   readonly #matches: ((pattern: string, topic: string) => boolean) | undefined
   /** Whether a topic that matches no pattern is dispatched to the subscribers nevertheless. */
   readonly #isWantedAnyway: (topic: string) => boolean
@@ -113,9 +113,9 @@ export class PatternBuffers {
 
   of({ row: { dispatchTopic, topic: published, exchange } }: Delivery): PatternBuffer {
     const topic = dispatchTopic ?? published
-    // A message from any other exchange has a routing key and no topic, so patterns do not apply to it.
+    // A message from an exchange other than `TOPICS_EXCHANGE` has a routing key and no topic, so no pattern applies.
     const isOnTopic = dispatchTopic !== undefined || exchange === undefined || exchange === TOPICS_EXCHANGE
-    // No routing key contains the character NUL.
+    // The prefix NUL keeps routing keys apart from topics in the cache. No routing key contains that character.
     const name = isOnTopic ? topic : `\0${topic}`
     const known = this.#byTopic.get(name)
     if (known !== undefined) return known

@@ -74,7 +74,7 @@ const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
 const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS]
 
 export interface SubscribeSettings {
-  /** The pattern of the topics that the subscription takes. */
+  /** The pattern of the topics that the subscription gets. */
   readonly pattern: string
   /** Messages that do not match the schema are not passed to the application. */
   readonly schema: StandardSchema | undefined
@@ -103,7 +103,7 @@ export function readSubscribeOptions({ name, schema }: Topic, options: Subscribe
 }
 
 /**
- * Validates the options of `queue.consume`, which takes every message of the queue, and fills in the defaults. Throws
+ * Validates the options of `queue.consume`, which gets every message of the queue, and fills in the defaults. Throws
  * MeshError Validation.
  */
 export function readConsumeOptions(

@@ -40,7 +40,7 @@ export interface CloseOptions {
 
 /** A running subscription, queue consumer or responder. It survives reconnects and lost sessions. */
 export interface Subscription extends AsyncDisposable {
-  /** The pattern of its topics. It is `#` for `queue.consume`, which takes all messages of its queue. */
+  /** The pattern of its topics. It is `#` for `queue.consume`, which gets all messages of its queue. */
   readonly pattern: string
   /**
    * Resolves when the subscription is closed. Rejects if the cluster ended it, for example with `Cancelled` because its
@@ -48,7 +48,7 @@ export interface Subscription extends AsyncDisposable {
    */
   readonly closed: Promise<void>
   /**
-   * Stops taking messages, waits up to `timeoutMs` for those that are being handled, and requeues the rest. Never
+   * Stops accepting messages, waits up to `timeoutMs` for those that are being handled, and requeues the rest. Never
    * rejects.
    *
    * A handler, or the body of a loop, may call this too. The call then does not wait for the caller's own message,
@@ -99,7 +99,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   protected readonly timedOut = new Set<Delivery>()
   readonly #consumer: Consumer
   #closing: Promise<number> | undefined
-  /** Stops waiting for the messages that are handed out. */
+  /** Makes a running `close` stop waiting for the dispatched messages. */
   #stopWaiting = () => {}
 
   constructor(settings: SubscribeSettings, context: SubscriptionContext) {
@@ -171,7 +171,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   release(delivery: Delivery): void {
     this.inFlight--
     if (delivery.isExpired) this.timedOut.delete(delivery)
-    // The message may have come through the consumer of another subscription.
+    // The subscription's own consumer is resumed here, since the released message may have come through another one.
     if (this.#consumer.isSuspended && this.hasCapacity) this.#consumer.resume()
   }
 
@@ -305,7 +305,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
         error,
       })
     } finally {
-      // The application's logger may throw.
+      // The subscription is ended in `finally`, because the application's logger may throw.
       this.context.feed.emit({ type: 'subscriptionEnded', pattern, error })
       this.ended(error)
       this.outcome.settle(error)

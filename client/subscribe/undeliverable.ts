@@ -18,7 +18,7 @@ import type { PatternBuffer } from './pattern-buffers.ts'
 const GRACE_MS = 1_000
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 30_000
-/** The longest backoff while another client may take the message. */
+/** The longest backoff while another client may accept the message. */
 const OTHERS_MS_MAX = 2_000
 /**
  * The longest backoff while no other client consumes the queue. A returning client waits this long for its messages.
@@ -73,8 +73,9 @@ export class Undeliverable {
   }
 
   /**
-   * Whether a topic that matches no pattern is dispatched nevertheless. It is if this client itself bound the queue to
-   * the topic, or if the message was sent directly to the queue, whose name is then the topic.
+   * Whether messages on a topic that matches no pattern are dispatched nevertheless. That is the case if this client
+   * itself bound the queue to the topic, or if the message was sent directly to the queue, whose name is then the
+   * topic.
    */
   adopt(topic: string): boolean {
     if (topic === this.#queue) return true

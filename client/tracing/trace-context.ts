@@ -5,8 +5,8 @@
 import type { Headers } from '../../wire/message/message.ts'
 
 /**
- * The headers that carry a trace. With OpenTelemetry the object has all that its propagator writes, such as `baggage`,
- * and lacks `traceparent` if that is not a W3C propagator.
+ * The headers that carry a trace. With OpenTelemetry the object has all headers that the propagator writes, such as
+ * `baggage`. `traceparent` is missing if the propagator does not use W3C Trace Context.
  */
 export interface Trace {
   /** The W3C header `traceparent`. */

@@ -32,7 +32,7 @@ export function queueFlush(callback: () => void): void {
   else nextTick(callback)
 }
 
-/** Queues a callback for the end of `runAndFlush`. Outside it, a microtask starts a run for the callback. */
+/** Queues a callback for the end of the running `runAndFlush`, or else runs it through `runAndFlush` in a microtask. */
 export function soon(callback: () => void): void {
   if (isRunning) waiting.push(callback)
   else void resolved.then(() => runAndFlush(callback))

@@ -15,15 +15,16 @@ import { maskWithNewKey } from './frame-mask.ts'
 const BATCH_BYTES_MAX = 4095
 /** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
 const PAYLOAD_AT = 16
-/** A smaller part is copied: that costs less than one more buffer in the write. */
+/** A part of a frame below this size is copied, which costs less than passing one more buffer to the write. */
 const VIEW_BYTES_MIN = 32 * 1024
 /**
- * A view keeps its whole buffer in memory until the reader takes it, but only its own bytes count as buffered. So a part
- * is copied if its buffer is this many times larger. The second factor applies while the reader lags.
+ * A part that is written without a copy keeps its whole underlying buffer in memory until the peer has read it, but
+ * only its own bytes count as buffered. So a part is copied if its buffer is this many times larger than the part.
+ * `LAGGING_OVERHEAD_FACTOR_MAX` applies instead while the peer lags.
  */
 const VIEW_OVERHEAD_FACTOR_MAX = 8
 const LAGGING_OVERHEAD_FACTOR_MAX = 1.125
-/** The reader lags if this many bytes wait for it. */
+/** The peer counts as lagging if this many bytes are waiting to be written to it. */
 const LAGGING_BYTES = 512 * 1024
 
 export class FrameWriter {
@@ -117,7 +118,7 @@ export class FrameWriter {
     if (at > from) chunks.push(copy.subarray(from, at))
     const last = chunks.pop()!
     for (const chunk of chunks) this.#net.write(chunk)
-    // After an error the stream may still hold the bytes.
+    // The buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
     this.#net.write(last, (error) => error ?? releaseBuffer(copy))
   }
 

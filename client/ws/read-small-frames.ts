@@ -30,7 +30,8 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
   }
   // Responses to the frames of one read are flushed as soon as the read is handled (docs/internals/adr/0016).
   const onData = (bytes: Buffer) => runAndFlush(() => read(bytes))
-  // ws removes its listener after a close or an error. The field `listener` makes Node remove `onData` instead.
+  // ws removes its own `data` listener after a close or an error. `onData` names that listener in its field `listener`,
+  // which makes Node remove `onData` instead.
   net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }
 
