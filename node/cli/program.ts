@@ -113,7 +113,7 @@ async function run(args: readonly string[]): Promise<number> {
     if (error.code !== 'commander.help') {
       printError('Validation', withSettingHint(error.message.replace(/^error: /, '')))
     }
-    // A monitoring system would read exit code 2 as CRITICAL.
+    // A usage error of `meshmq check` exits with UNKNOWN, since a monitoring system would read code 2 as CRITICAL.
     return args[0] === 'check' ? UNKNOWN : EXIT_USAGE
   }
 }

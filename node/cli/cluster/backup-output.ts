@@ -8,7 +8,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { printBytes } from '../io/output.ts'
 
 const STDOUT = 1
-/** A running backup writes at least once a minute. An unfinished file of this age has no writer. */
+/** A temporary backup file that was not modified for this long is abandoned: a running backup writes every minute. */
 const ABANDONED_MS = 3_600_000
 const UNFINISHED = /^\.[0-9a-f]{12}\.unfinished$/
 
@@ -22,7 +22,7 @@ export interface BackupOutput {
   abandon(): Promise<void>
 }
 
-/** `-` is standard output. Opening a named pipe waits for its reader. */
+/** Opens the destination of a backup. `-` is standard output. Opening a named pipe waits for its reader. */
 export async function openBackupOutput(file: string, force: boolean): Promise<BackupOutput> {
   if (file === '-') return standardOutput()
   const found = await stat(file).catch(() => undefined)
@@ -43,7 +43,7 @@ function standardOutput(): BackupOutput {
   if (process.stdout.isTTY) {
     throw new MeshError('Validation', 'a backup is not written to a terminal: name a file, or redirect the output')
   }
-  // process.stdout does not report a partial write to a file, as on a full disk.
+  // If standard output is a file, process.stdout is bypassed: it does not report a partial write, as on a full disk.
   const isFile = fstatSync(STDOUT).isFile()
   return {
     isStdout: true,
@@ -63,7 +63,7 @@ async function pipe(file: string): Promise<BackupOutput> {
     isStdout: false,
     write: (bytes) => out.writeFile(bytes),
     commit: () => out.close(),
-    // Not awaited: closing waits for the pending write, which never ends if the reader hangs.
+    // The close is not awaited: it waits for the pending write, which never ends if the pipe's reader hangs.
     abandon: async () => void out.close().catch(() => {}),
   }
 }
@@ -97,7 +97,7 @@ async function renameUnlessTaken(unfinished: string, file: string): Promise<void
     await link(unfinished, file)
   } catch {
     if ((await lstat(file).catch(() => undefined)) !== undefined) throw fileExists(file)
-    // The file system has no hard links.
+    // The link failed although the name is free, so the file system has no hard links. A rename is used instead.
     await rename(unfinished, file)
   }
 }

@@ -122,7 +122,7 @@ async function write(
   const progress = new Progress((done, perSecond) => `wrote ${mebibytes(done)}, ${mebibytes(perSecond)} a second`)
   const stopped = aborted(stop)
   const writeLast = async () => {
-    // The reader of a pipe may hang.
+    // A stop signal ends the wait for the write, since the reader of a pipe may hang.
     await Promise.race([out.write(last), stopped])
     stop.throwIfAborted()
     bytes += last.length
@@ -155,7 +155,8 @@ function checkVerification(
   }
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(describeMissing(missingEntries))
-  // A running node that knows of the damage refuses further backups, unless it has only lost messages of streams.
+  // The advice for a running node is to stop it: a node that knows that it has lost messages refuses further backups,
+  // unless these are only messages of streams.
   const advice =
     data === undefined
       ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss (for messages of streams, --accept-loss is enough)'

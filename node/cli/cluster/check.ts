@@ -42,7 +42,7 @@ interface Thresholds extends SessionOptions {
 /** `check lag` skips this queue unless it is named: dead letters stay until an operator handles them. */
 const DEAD_LETTERS = 'meshmq.dead-letters'
 const PAGE = 500
-/** For this long, a delivery shows that the queue has a worker. */
+/** A delivery within this many milliseconds shows that the queue has a worker, even if no consumer is listed. */
 const RECENT_DELIVERY_MS = 60_000
 
 export function addCheckCommands(program: Command): void {
@@ -154,7 +154,7 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
-/** Nodes of 0.1.0 report no `alarms`. A `|` is removed, since it would start the performance data. */
+/** Formats a node's alarms; nodes of 0.1.0 report none. A `|` is removed, since it would start the performance data. */
 function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
@@ -209,7 +209,7 @@ async function countWorkers(client: Client, queue: string, consumers: number): P
   return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
 }
 
-/** Turns the error `Unsupported` into an empty list, for queries that nodes of older releases lack. */
+/** Turns the error `Unsupported` into an empty list, for queries that nodes of older releases do not support. */
 function noneIfUnsupported(error: unknown): never[] {
   if (error instanceof MeshError && error.code === 'Unsupported') return []
   throw error

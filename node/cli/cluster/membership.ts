@@ -140,7 +140,7 @@ async function sendVia(
 ): Promise<Members | MeshError | undefined> {
   let target = server
   for (let hops = 0; hops < HOPS_MAX; hops++) {
-    // A hung process accepts the connection and never answers. The probe keeps it from using up the whole timeout.
+    // The node is probed first, so that a hung one, which connects and never answers, does not use up the timeout.
     if ((await fetchAdmin(target, '/livez', caller)) === undefined) {
       return hops === 0 ? undefined : noLeader(`the leader that ${server} names does not answer`)
     }

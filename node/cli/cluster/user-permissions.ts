@@ -22,7 +22,10 @@ interface Patterns {
   readonly denied: readonly string[]
 }
 
-/** Throws MeshError Precondition if a denied pattern would still block a part of the requested permissions. */
+/**
+ * Computes the changes that grant the requested permissions. Throws MeshError Precondition if a denied pattern would
+ * still block a part of them.
+ */
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (right, { allowed, denied }, patterns) => {
     const left = denied.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
@@ -37,7 +40,10 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
   return { changes, notes: [] }
 }
 
-/** Removes the allowed patterns that the denied ones cover. A pattern under a wider allowed one becomes an exception. */
+/**
+ * Computes the changes that revoke the requested permissions. Allowed patterns that a requested pattern covers are
+ * removed. A requested pattern that still overlaps an allowed one becomes a denied pattern.
+ */
 export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {

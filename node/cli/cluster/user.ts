@@ -210,7 +210,7 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
       // Only admins may list users. Others may change their own password, which the cluster checks.
       if (!(error instanceof MeshError) || error.code !== 'Forbidden') throw error
     })
-    // A mistyped id must not look like a revocation.
+    // Dropping an unknown access key is an error, so that a mistyped id does not look like a successful revocation.
     if (known && dropAccessKey !== undefined && !known.accessKeys?.includes(dropAccessKey)) {
       throw new MeshError('NotFound', `the user '${name}' has no access key with this id: see meshmq user ls`)
     }
@@ -228,7 +228,7 @@ async function setUser(
 ): Promise<AccessKey | undefined> {
   const { admin } = client
   const key = accessKey ? await admin.generateAccessKey() : undefined
-  // The first user of a cluster ends this connection, and so does a change of the caller's own credential.
+  // Warnings are muted, because creating the first user or changing the caller's own credentials ends this connection.
   muteWarnings(client)
   await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
   return key

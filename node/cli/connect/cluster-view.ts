@@ -23,7 +23,10 @@ export interface ClusterView {
   readonly unanswered: readonly Unanswered[]
 }
 
-/** Rejects with MeshError: Validation, Connection (no server answered), or the error of a server when all refused. */
+/**
+ * Collects the statuses of the servers and of the members that they list. Rejects with MeshError: Validation,
+ * Connection if no server answered, or the error of a server if all refused.
+ */
 export async function viewCluster(servers: readonly string[], caller: AdminCaller): Promise<ClusterView> {
   const answers = await Promise.all(servers.map((server) => fetchStatus(server, caller)))
   const statuses = new Map<string, NodeStatus>()
@@ -43,7 +46,7 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
 async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
   const others = new Map<string, string>()
   for (const { id, url } of [...statuses.values()].flatMap(({ members }) => members)) {
-    // One node may lack an address that another has.
+    // The member lists of all nodes are used, since an address may be missing from some of them.
     if (url !== undefined && !statuses.has(id)) others.set(id, url)
   }
   const answers = await Promise.all([...others.values()].map((url) => fetchStatus(url, caller)))

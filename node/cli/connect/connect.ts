@@ -162,7 +162,10 @@ function printWarning(message: string, fields: Readonly<Record<string, unknown>>
   printNote(details.length === 0 ? message : `${message} (${details.join(', ')})`)
 }
 
-/** Throws MeshError Validation when MESHMQ_SERVERS holds anything but addresses. */
+/**
+ * Returns the servers to connect to: those of a flag, a variable or the saved context, or else the default ones. Throws
+ * MeshError Validation if MESHMQ_SERVERS holds anything but addresses.
+ */
 export function serversOf(options: SessionOptions): readonly string[] {
   if (options.server !== undefined) return urlsOf(options.server, options)
   return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers

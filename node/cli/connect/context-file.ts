@@ -52,7 +52,7 @@ export function readContexts(): Contexts {
     const read = JSON.parse(text) as Partial<Contexts> | null
     if (typeof read?.contexts === 'object' && read.contexts !== null) return read as Contexts
   } catch {
-    // Reported below, with the name of the file.
+    // A file that cannot be parsed is reported as damaged below.
   }
   throw new MeshError('Validation', `${file} is damaged: repair or delete it`)
 }
@@ -63,7 +63,7 @@ export function writeContexts(contexts: Contexts): void {
   const fresh = `${file}.${process.pid}`
   mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 })
   writeFileSync(fresh, `${JSON.stringify(contexts, undefined, 2)}\n`, { mode: 0o600 })
-  // A leftover temporary file of this name may have another mode.
+  // The mode is set explicitly, since a leftover temporary file of this name would keep its previous mode.
   chmodSync(fresh, 0o600)
   renameSync(fresh, file)
 }

@@ -141,7 +141,7 @@ function parseJson(text: string, source: string): unknown {
   return value
 }
 
-/** The first whole number that JSON.parse changes, because a number in JavaScript has about 16 digits. */
+/** Returns the first integer in the JSON text that JSON.parse would round, since numbers have only about 16 digits. */
 function roundedNumber(json: string): string | undefined {
   // Strings are matched too, so that the digits in them are skipped.
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)) {

@@ -24,7 +24,7 @@ export function readConfigFile(file: string): Record<string, unknown> {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, readValue(file, name, each)]))
 }
 
-/** Options that the command line takes as a single string. */
+/** Parsers for the list options that the file may give as a single string, as on the command line. */
 const lists: Readonly<Record<string, (text: string) => unknown>> = {
   cluster: (text) => collectMembers(text),
   tokens: (text) => collectTokens(text),

@@ -27,8 +27,8 @@ export function durationIn(text: string): number | undefined {
 }
 
 /**
- * A parser for commander that returns milliseconds from `leastMs` to `mostMs`. A number without a unit counts `bare`,
- * which is seconds for the flags that took seconds in earlier releases.
+ * Returns a parser for commander that reads a duration from `leastMs` to `mostMs`, as milliseconds. `bare` is the unit
+ * of a number without one. It is seconds for the flags that were in seconds in earlier releases.
  */
 export function parseDuration(leastMs: number, mostMs: number, bare: 'milliseconds' | 'seconds' = 'milliseconds') {
   return (text: string): number => {

@@ -54,7 +54,7 @@ export function printLine(line: string): Promise<void> {
   return printBytes(`${textFor(process.stdout, line)}\n`)
 }
 
-/** Bodies, names and errors come from other programs, and their control characters must not reach a terminal. */
+/** Escapes control characters if the stream is a terminal, since bodies, names and errors come from other programs. */
 function textFor(stream: NodeJS.WriteStream, text: string): string {
   return stream.isTTY ? escapeControls(text, '\n\t') : text
 }

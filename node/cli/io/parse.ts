@@ -48,7 +48,9 @@ export function collectTokens(text: string, previous: readonly string[] = []): s
   return whole.includes(',') && !/\s/.test(whole) ? [...parts, whole] : parts
 }
 
-/** Reads addresses of nodes, in the form that `collectList` takes. Each is a URL, or `host:port` (see `withScheme`). */
+/**
+ * Reads addresses of nodes, in the form that `collectList` accepts. Each is a URL, or `host:port` (see `withScheme`).
+ */
 export function collectServers(text: string, previous: readonly string[] = []): string[] {
   const servers = collectList(text, previous)
   const wrong = servers.find((server) => !isServerUrl(withScheme(server, false)))
@@ -68,7 +70,7 @@ export function withScheme(server: string, isSecure: boolean): string {
  */
 export function splitServers(variable: string, text = ''): string[] | undefined {
   const servers = text.split(/[\s,]+/).filter((server) => server !== '')
-  // The SDK reads the same variable, and takes only URLs.
+  // The SDK reads the same variable, and accepts only URLs.
   const wrong = servers.find((server) => !isServerUrl(server))
   if (wrong !== undefined) {
     throw new MeshError('Validation', `${variable} is wrong: '${shownServer(wrong)}' is not a ws:// or wss:// address.`)
@@ -81,8 +83,8 @@ function isServerUrl(server: string): boolean {
 }
 
 /**
- * A token without the white space around it. A file or a variable often adds some, and nodes remove it too. Undefined
- * when nothing is left. Throws MeshError Validation.
+ * Returns the token without surrounding white space, which files and variables often add, and which nodes remove too.
+ * Returns undefined if nothing is left. Throws MeshError Validation.
  */
 export function readToken(source: string, text = ''): string | undefined {
   const token = text.trim()

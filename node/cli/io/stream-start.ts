@@ -1,4 +1,4 @@
-/** The options that name a place in a stream. */
+/** The options that name a position in a stream. */
 import { type Command, Option } from 'commander'
 import type { ReadFrom } from '../../../client/index.ts'
 import { collectList, parseInteger, parseTime } from './parse.ts'

@@ -7,9 +7,9 @@ export type Rows = readonly (readonly (string | number)[])[]
 const GAP = '  '
 /** No column is shortened to less than this. */
 const WIDTH_MIN = 12
-/** The last column is never shortened, since it pushes no other one aside. This much of it is kept on the screen. */
+/** The screen width that is reserved for the last column, which is never shortened, since no column follows it. */
 const LAST_WIDTH_RESERVED = 24
-/** The width of the widest columns if full padding would make the table longer than a string can be. */
+/** The width to which columns are limited if padding them fully would exceed the maximum length of a string. */
 const PADDED_WIDTH_MAX = 256
 
 /** Columns are as wide as their widest cell. The last one is not padded. */

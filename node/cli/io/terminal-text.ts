@@ -7,7 +7,7 @@ const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r
 const WIDE = /[\p{Emoji_Presentation}\p{sc=Han}\u3000-\u30ff\uac00-\ud7a3\uff01-\uff60]/u
 const ASCII = /^[ -~]*$/
 
-/** Replaces control characters, except those in `kept`, by their escapes in JSON. So JSON keeps its value. */
+/** Replaces control characters, except those in `kept`, by JSON escapes, so that JSON text still has the same value. */
 export function escapeControls(text: string, kept = ''): string {
   return text.replace(CONTROL, (character) => {
     if (kept.includes(character)) return character

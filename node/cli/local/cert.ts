@@ -38,7 +38,7 @@ const CA_DAYS = 3650
 const CLOCK_SKEW_MS = DAY_MS
 /** One label of a host name. */
 const label = '[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?'
-/** Clients accept a wildcard only before two or more labels. */
+/** Matches a host name. A wildcard must be followed by two or more labels, since TLS clients accept no other. */
 const hostPattern = new RegExp(`^(\\*\\.${label}\\.)?${label}(\\.${label})*$`)
 
 export function addCertCommand(program: Command): void {
@@ -97,7 +97,7 @@ export async function writeCertificates(
   nodes: readonly Named[],
   days: number,
 ): Promise<CertificateFiles[]> {
-  // The packages are large, and only this command needs them.
+  // The certificate packages are imported on demand, since they are large and other commands do not need them.
   const { makeAuthority, makeCertificate } = await import('./make-certificates.ts')
   mkdirSync(folder, { recursive: true })
   const nowMs = Date.now()
@@ -142,7 +142,7 @@ function writePair(folder: string, name: string, { cert, key }: Issued) {
 /** Replaces the file atomically, so that a running node reads either the old or the new contents. */
 function replaceFile(file: string, text: string, mode: number): void {
   const fresh = `${file}.new`
-  // An existing file would keep its mode.
+  // A leftover temporary file is removed first, since writing to it would keep its previous mode.
   rmSync(fresh, { force: true })
   writeFileSync(fresh, text, { mode })
   renameSync(fresh, file)

@@ -49,7 +49,7 @@ export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterL
   return chosen
 }
 
-/** `others` are the first ports of other ranges with the same `count`. */
+/** Returns a problem if the `count` ports from `first` overlap the `count` ports from any of `others`. */
 function findOverlap(first: number, count: number, others: readonly number[]): string | undefined {
   const other = others.find((each) => Math.abs(each - first) < count)
   return other === undefined ? undefined : `port ${Math.max(first, other)} would be used twice`

@@ -51,8 +51,8 @@ export async function makeAuthority(name: string, validity: Validity): Promise<I
 }
 
 /**
- * `hosts`: the names and addresses under which peers and clients reach the node. The node uses the certificate as a
- * server, and as a client when it dials its peers.
+ * Issues a node's certificate for `hosts`, the names and addresses under which peers and clients reach the node. The
+ * node uses the certificate as a server, and as a client when it dials its peers.
  */
 export async function makeCertificate(
   authority: Issued,

@@ -89,7 +89,7 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Each flag overrides the same field in the file. */
+/** Merges the TLS flags into the option `tls` of the config file. Each flag overrides only its own field. */
 function tlsOf({ tlsCert, tlsKey, tlsCa, tlsPlain }: StartCommandOptions, fromFile: unknown): { tls?: unknown } {
   const flags = Object.entries({ cert: tlsCert, key: tlsKey, ca: tlsCa, plain: tlsPlain })
   const given = flags.filter(([, value]) => value !== undefined)
@@ -108,7 +108,9 @@ function secretFromElsewhere(file: string | undefined, variable: string | undefi
   return secret
 }
 
-/** The file may give a log level, or false to disable logging. */
+/**
+ * Creates the node's logger with the level of `--log-level`, or else of the config file, where false disables logging.
+ */
 function chooseLogger(options: StartCommandOptions, fromFile: unknown) {
   const level = options.logLevel ?? fromFile ?? 'info'
   if (!logLevels.includes(level as LogLevel)) return level

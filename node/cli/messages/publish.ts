@@ -37,13 +37,13 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
   readonly json?: boolean
 }
 
-/** Only an append has a partition and an offset. */
+/** The confirmation of a publish, send or append. Only that of an append has a partition and an offset. */
 type Confirmation = PubAck & Partial<Pick<AppendAck, 'partition' | 'offset'>>
 
 interface Published {
-  /** Does not count duplicates of stored messages. */
+  /** The number of published messages, without those that were deduplicated. */
   readonly published: number
-  /** Undefined when nothing was published. */
+  /** The confirmation of the last message. Undefined if nothing was published. */
   readonly last: Confirmation | undefined
 }
 
@@ -309,7 +309,10 @@ async function hintFor(client: Client, to: Destination, { count, lines, json }: 
   return json ? undefined : to.hint(client, count === 1 && !lines ? 'this message' : 'these messages')
 }
 
-/** Whether a stream or a queue, also one of a subscriber, gets the messages of this topic. True when this is not known. */
+/**
+ * Whether any stream or queue gets the messages of this topic, including a subscriber's private queue. Returns true if
+ * the query fails.
+ */
 async function isRouted(client: Client, topic: string): Promise<boolean> {
   const { Client } = await import('../../../client/client.ts')
   const answer = Client.sessionOf(client).requests.query('isRouted', { name: topic, consistent: true })

@@ -4,7 +4,7 @@
  * This file has no imports, and uses no syntax that an old Node cannot read.
  */
 
-/** The same as `engines` in package.json. */
+/** The oldest supported version of Node, the same as `engines` in package.json. */
 const MAJOR = 20
 const MINOR = 19
 

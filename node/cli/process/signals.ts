@@ -51,10 +51,10 @@ function installHandlers(): StopRequest {
 }
 
 /**
- * A signal that came before any JavaScript ran. Until then Node itself handles SIGTERM and SIGINT: it removes its
- * handler and raises the signal again, which ends every process but number 1 of a container. There the missing handler
- * shows that a signal came. Modules that were loaded before this program may have removed handlers too, so nothing is
- * concluded then.
+ * Returns a stop signal that arrived before any JavaScript ran. Until then Node itself handles SIGTERM and SIGINT: it
+ * removes its handler and raises the signal again. That ends every process except process 1 of a container, where the
+ * missing handler shows that a signal has arrived. Returns undefined if modules were preloaded, since they may have
+ * removed handlers too.
  */
 function missedSignal(): NodeJS.Signals | undefined {
   const nodeOptions = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ')
@@ -85,7 +85,7 @@ function isHangupIgnored(): boolean {
   return isWriteOnly || (ignoredByParent !== undefined && hasSignal(ignoredByParent, 'SIGHUP'))
 }
 
-/** Returns '' where there is no /proc. */
+/** Reads a file under /proc. Returns an empty string on systems without /proc. */
 function readProc(path: string): string {
   try {
     return readFileSync(`/proc/${path}`, 'utf8')

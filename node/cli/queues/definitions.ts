@@ -73,7 +73,8 @@ async function importFile(file: string, options: ImportOptions): Promise<void> {
     await client.admin.importDefinitions(definitions, { dryRun: true })
     if (!dryRun && admins[0] !== undefined) await importWithFirstUsers(client, definitions, admins[0], options)
     else if (!dryRun) {
-      // Existing users lose access to a new virtual host before it exists, in case the import is interrupted.
+      // Existing users who are not admins are updated first. If the import is interrupted, their previous permissions
+      // then do not give them access to a new virtual host.
       const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
       const users = definitions.users.filter(({ user }) => others.has(user))
       if (users.length > 0) await client.admin.importDefinitions({ users })
@@ -111,8 +112,9 @@ function falseIf(...codes: readonly MeshError['code'][]): (error: unknown) => fa
 }
 
 /**
- * The first user ends the anonymous connection, and with it the commands for further users. The admin's password is not
- * known here, so the import continues with a temporary token.
+ * Imports definitions into a cluster without users. Creating the first user ends the anonymous connection, and with it
+ * the commands for further users. The admin's password is not known here, so the import continues with a temporary
+ * token.
  */
 async function importWithFirstUsers(
   client: Client,
@@ -174,7 +176,7 @@ async function printResult(
   await printLine(lines.map(printable).join('\n'))
 }
 
-/** Names in the file may have control characters. */
+/** Escapes the control characters in a line of output, since names from the imported file may contain them. */
 function printable(line: string): string {
   return line.replace(/\p{Control}/gu, encodeURIComponent)
 }

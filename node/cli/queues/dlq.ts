@@ -138,7 +138,10 @@ async function showDeadLetters(options: ShowOptions): Promise<void> {
   if (messages.length === 0 && !options.json) printNote('no such dead letters')
 }
 
-/** The stream that `--queue` names, or that gets the dead letters of `--origin`. The peek that follows reports any error. */
+/**
+ * Returns the stream that `--queue` names, or that gets the dead letters of `--origin`, if there is one. Errors are
+ * ignored here, since the peek that follows reports them.
+ */
 async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter): Promise<Stream | undefined> {
   try {
     const name = queue ?? (origin === undefined ? undefined : (await client.queue(origin).stats()).deadLetter)
@@ -195,7 +198,7 @@ async function printDeadLetterRecords(
   withStack: boolean,
 ): Promise<void> {
   for (const record of deadLetters) {
-    // In a pipe the line stays as scripts know it, without the error's name.
+    // Without `--stack`, piped output leaves out the error's name, so that the line keeps the format that scripts know.
     const line = `  ${describeDeadLetter(record, withStack || process.stdout.isTTY === true)}`
     await printLine([line, ...(withStack ? stackLines(errorIn(record)) : [])].join('\n'))
   }
@@ -206,7 +209,8 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   await withStoppableClient(options, async (client, stop) => {
     await rejectStream(client, options)
     const counts = (await countIn(client, options.queue, stop)).filter((each) => matches(each, options))
-    // Scripts rely on a plain `dlq redrive` to leave other queues alone: applications may consume those themselves.
+    // Without `--queue` or `--origin`, only the default dead-letter queue is redriven. Scripts rely on that, since
+    // applications may consume the other dead-letter queues themselves.
     const isNamed = options.queue !== undefined || options.origin !== undefined
     const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEFAULT_DEAD_LETTER_QUEUE)
     const count = sum(chosen)
@@ -234,7 +238,10 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   })
 }
 
-/** Looks in all queues that have dead letters, unless `--queue` names one. Moving none is an error. */
+/**
+ * Redrives the dead letters with these ids, from the queue of `--queue` or else from all queues. Fails if none is
+ * moved.
+ */
 async function redriveByIds(ids: readonly string[], options: RedriveOptions): Promise<void> {
   const moved = await withClient(options, async (client) => {
     await rejectStream(client, options)

@@ -73,7 +73,9 @@ function ageOf(oldestMs: number | undefined): number {
   return oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
 }
 
-/** Lists the Kafka and Redis consumer groups. Returns an empty list if the node's release lacks this query. */
+/**
+ * Lists the Kafka and Redis consumer groups. Returns an empty list if the node's release does not support this query.
+ */
 async function consumerGroupsOf(client: Client, stream: string | undefined, options: Flags) {
   try {
     return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)

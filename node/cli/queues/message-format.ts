@@ -11,7 +11,7 @@ const PREVIEW_WIDTH = 60
 /** The header of the column with the time, by state. */
 const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE' } as const
 
-/** The table of a page. Each message is one line, also in a pipe. */
+/** Formats one page of `meshmq message ls` as a table. Each message is one line, also in a pipe. */
 export function listedTable(
   state: MessageState,
   messages: readonly ListedMessage[],

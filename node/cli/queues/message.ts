@@ -96,7 +96,7 @@ async function listMessages(name: string, options: ListOptions): Promise<void> {
   if (next !== undefined) printNote(`for the next page add --after '${next}'`)
 }
 
-/** A node may send a short or empty page before the last one, so this joins several. */
+/** Fetches up to `max` messages. A node may send a short or empty page before the last one, so several are joined. */
 async function fetchPage(queue: Queue, options: ListOptions): Promise<{ messages: ListedMessage[]; next?: string }> {
   const { state, max } = options
   const messages: ListedMessage[] = []
@@ -121,7 +121,9 @@ async function showMessage(name: string, id: string, options: SelectOptions): Pr
   await (options.raw ? printRaw(message) : printLine(describeListed(message)))
 }
 
-/** A missing message is an error, but only after all the others were changed. */
+/**
+ * Removes or promotes the messages with these ids. A missing one is an error, but only after all others are changed.
+ */
 async function changeMessages(queue: Queue, change: keyof typeof changes, ids: string[], options: SelectOptions) {
   const { done, absent } = changes[change]
   const missing: string[] = []

@@ -123,7 +123,7 @@ async function purgeQueue(name: string, options: SessionOptions & { readonly yes
   })
 }
 
-/** Adds a command that prints nothing when it is done. */
+/** Adds a subcommand that changes one queue, and prints nothing if it succeeds. */
 function addChange(parent: Command, name: string, text: string, change: (queue: Queue) => Promise<void>): Command {
   const command = parent.command(name).description(text).argument('<name>', 'name of the queue')
   command.addHelpText('after', example(`meshmq queue ${name} billing`))

@@ -41,7 +41,10 @@ export function keepsLess(retention: Retention, other: Retention): boolean {
   return RETENTION_LIMITS.some((name) => (retention[name] ?? Infinity) < (limits[name] ?? Infinity))
 }
 
-/** Has no spaces, so that it is one column for scripts: `forever`, `latest`, or `age=7d,bytes=10GiB,count=1000`. */
+/**
+ * Formats a retention as `forever`, `latest`, or `age=7d,bytes=10GiB,count=1000`. The text has no spaces, so that
+ * scripts see it as one column.
+ */
 export function formatRetention(retention: Retention): string {
   if (typeof retention === 'string') return retention
   const { ageMs, bytes, count } = retention

@@ -132,7 +132,10 @@ function valueIn(name: QueueSettingName, text: string): unknown {
   return fieldIn(name, numberIn(text))
 }
 
-/** Reads a map, such as `{"topic":"orders.failed"}`. The strings of an opaque map are never durations. */
+/**
+ * Parses a setting that is a JSON map, such as `{"topic":"orders.failed"}`. Durations in it are converted to
+ * milliseconds, unless the map is opaque to meshmq.
+ */
 function mapIn(text: string, isOpaque: boolean): unknown {
   try {
     return JSON.parse(text, isOpaque ? undefined : fieldIn)
@@ -150,7 +153,9 @@ function retryRuleIn(text: string): unknown {
   return Object.fromEntries(given.map(([name, value]) => [name, fieldIn(name, value)]))
 }
 
-/** Converts the string of a field in milliseconds, which is a duration with units. */
+/**
+ * A reviver for JSON.parse that converts a duration such as `30s` to milliseconds, in fields whose names end in `Ms`.
+ */
 function fieldIn(name: string, value: unknown): unknown {
   if (typeof value !== 'string' || !name.endsWith('Ms')) return value
   const ms = durationIn(value)

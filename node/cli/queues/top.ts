@@ -39,7 +39,7 @@ const columns = {
 
 /** The number of rows if standard output is not a terminal. */
 const ROWS_BY_DEFAULT = 20
-/** Lines above the rows. */
+/** The number of lines on the screen above the first queue's row. */
 const HEAD_LINES = 4
 const ROWS_MAX = 500
 
