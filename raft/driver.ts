@@ -79,7 +79,9 @@ export class RaftDriver {
    */
   #installs = 0
   #isFlushDue = false
-  /** The clients of another member wait for an entry that was just applied here. */
+  /**
+   * Whether clients of another member wait for an entry that was just applied here, so the commit must be sent at once.
+   */
   #isAwaited = false
   #isStopped = false
 
@@ -118,45 +120,45 @@ export class RaftDriver {
   }
 
   /**
-   * See Raft.propose. It returns no promise: the host compares (term, index) with the entries that it applies (trap
-   * 47).
+   * Appends a command to the leader's log (see Raft.propose). It returns no promise: to learn whether the command was
+   * committed, the host compares the returned term and index with the entries that it applies (trap 47).
    */
   propose(data: Uint8Array): Proposed | undefined {
     return this.#run(() => this.#core.propose(data))
   }
 
-  /** See Raft.canPropose. */
+  /** Whether `propose` would accept a command of this many bytes now. */
   canPropose(bytes: number): boolean {
     return !this.#isStopped && this.#core.canPropose(bytes)
   }
 
-  /** See Raft.changeMembership. */
+  /** Begins a membership change, or returns why it is rejected. See Raft.changeMembership. */
   changeMembership(change: MembershipChange): Proposed | ChangeRejection {
     return this.#run(() => this.#core.changeMembership(change)) ?? 'notLeader'
   }
 
-  /** See Raft.transferLeadership. */
+  /** Begins a leadership transfer. Returns false if none was begun. See Raft.transferLeadership. */
   transferLeadership(to?: NodeId): boolean {
     return this.#run(() => this.#core.transferLeadership(to)) ?? false
   }
 
-  /** See Raft.reportDataLoss. */
+  /** Reports external proof that this node has lost synced state. See Raft.reportDataLoss. */
   reportDataLoss(reason: string): void {
     this.#run(() => this.#core.reportDataLoss(reason))
   }
 
-  /** Call this when the doubt that `onDataLoss` requested is recorded durably. */
+  /** Call this when the mark of possible data loss that `onDataLoss` requested is durable. `doubt` is its number. */
   beginDoubt(doubt: number): void {
     this.#run(() => this.#core.beginDoubt(doubt))
   }
 
-  /** See Raft.expediteCommit. To be called from within apply(). */
+  /** Sends the commit index to this peer at once, because its clients wait for it. Call it from within apply(). */
   expediteCommit(id: NodeId): void {
     this.#isAwaited = true
     this.#core.expediteCommit(id)
   }
 
-  /** See StateMachine.isPaused. */
+  /** Continues to apply committed entries. Call it when `StateMachine.isPaused` has become false. */
   resume(): void {
     this.#markDirty()
   }
@@ -223,7 +225,7 @@ export class RaftDriver {
     return isInstalled === true
   }
 
-  /** See Raft. */
+  /** Lets the entry cache shrink if its readers no longer lag. Call it about once a second. */
   shrinkCache(): void {
     this.#core.shrinkCache()
   }
@@ -293,7 +295,7 @@ export class RaftDriver {
       this.#process(this.#core.ready())
       this.#apply()
       if (this.#isAwaited) {
-        // The clients of other members should not wait for the next event-loop turn.
+        // Send the commit index now, so that the clients of other members need not wait for the next event-loop turn.
         this.#isAwaited = false
         this.#process(this.#core.ready())
       }
@@ -330,7 +332,8 @@ export class RaftDriver {
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
       const hasBatch = hardState !== undefined || entries.length > 0
-      // The last call confirms all of the write, since storage keeps the order of the calls.
+      // If the write is both a reset and an append, only the append reports its completion. Storage completes calls in
+      // order, so the reset is synced by then.
       if (reset !== undefined) this.#storage.reset(reset).then(hasBatch ? undefined : this.#onWritten, this.#fail)
       const batch = hardState === undefined ? { entries } : { hardState, entries }
       if (hasBatch) this.#storage.append(batch).then(this.#onWritten, this.#fail)
@@ -342,7 +345,10 @@ export class RaftDriver {
       last.messages = [...last.messages, ...messagesAfterSync].slice(-HELD_MESSAGES_MAX)
   }
 
-  /** One function serves all writes, since storage confirms them in order. */
+  /**
+   * Called when storage has synced the oldest pending write. Sends the messages that waited for it, and notifies the
+   * core. One function serves all writes, since storage confirms them in order.
+   */
   readonly #onWritten = (): void => {
     this.#run(() => {
       const write = this.#writes.shift()!

@@ -247,7 +247,7 @@ export class Raft {
   /** The write of the Ready with this token is synced, and so are all writes before it. */
   persisted(token: PersistToken): void {
     const state = this.#state
-    // The term has changed since the write began. The write of the newer term is in flight, and will cover more than
+    // Ignore a write that began in an earlier term. The write of the newer term is in flight, and will cover more than
     // this one (trap 5).
     if (token.term !== state.term) return
     state.log.persistedTo(token.lastIndex, token.lastTerm)

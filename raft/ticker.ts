@@ -57,13 +57,19 @@ export class Ticker {
     this.#cancelTimer = this.#clock.setTimer(Math.max(0, dueMs - this.#clock.now()), this.#onTimer)
   }
 
-  /** Deferred, so that the messages that arrived during a stall are read before an election can begin (trap 46). */
+  /**
+   * Called when the timer fires. It defers the ticks until after pending I/O, so that the messages that arrived during
+   * a stall are read before an election can begin (trap 46).
+   */
   readonly #onTimer = (): void => {
     this.#isFired = true
     this.#clock.defer(this.#wake)
   }
 
-  /** A stall counts as the ticks for which the timer was set, however long the stall was. */
+  /**
+   * Reports the elapsed ticks to `onDue`. A stall of the process counts only as the ticks for which the timer was set,
+   * however long the stall was.
+   */
   readonly #wake = (): void => {
     if (!this.#isRunning) return
     const ticks = this.#timerTicks

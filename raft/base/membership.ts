@@ -56,7 +56,10 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
  * entry.
  */
 const FIRST_FORMAT_VERSION = 1
-/** The newest format. It is on disk and on the wire: keep a reader for the former formats when you change it. */
+/**
+ * The newest membership format. It is on disk and on the wire: keep a reader for the previous formats when you change
+ * it.
+ */
 const FORMAT_VERSION = 2
 
 /**

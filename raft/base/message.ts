@@ -50,8 +50,8 @@ export interface VoteResponse extends ResponseEnvelope {
   readonly pre: boolean
   readonly granted: boolean
   /**
-   * The `doubt` of the request. If the candidate has lost data since it sent the request, its number has changed and
-   * the response does not count.
+   * Echoes the request's `doubt`, the number that identifies the candidate's possible data loss. If the candidate has
+   * lost data since it sent the request, that number has changed and the response does not count.
    */
   readonly asked: number
 }
@@ -87,7 +87,10 @@ export interface Heartbeat extends Envelope {
   readonly commit: LogIndex
   /** The number of the leader's newest ReadIndex round. Numbers increase, and the response echoes this one. */
   readonly round: number
-  /** The number of the receiver's doubt, if that doubt is over; else 0. */
+  /**
+   * Tells a receiver that may have lost data (is in doubt) that the leader trusts it again: the number of the doubt
+   * that has ended, or else 0.
+   */
   readonly trusted: number
 }
 

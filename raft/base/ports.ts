@@ -89,7 +89,7 @@ export interface RoleChange {
   readonly established: boolean
 }
 
-/** A leader's offer of its checkpoint, made because this log lacks entries that the leader has compacted (§7). */
+/** A leader's offer of its checkpoint, made because this node needs entries that the leader has compacted (§7). */
 export interface InstallOffer {
   /** The leader. The checkpoint can be fetched from it. */
   readonly from: Member

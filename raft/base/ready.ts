@@ -37,25 +37,30 @@ export interface LoadRequest {
  */
 export interface Ready {
   /**
-   * Empty the stored log first. It continues after this entry, up to which a durable checkpoint reflects everything
-   * (§7).
+   * If set, the driver must empty the stored log before any other write. The log then continues after this entry, up to
+   * which a durable checkpoint reflects everything (§7).
    */
   readonly reset: { readonly index: LogIndex; readonly term: Term } | undefined
   /**
-   * Write this before `entries`, in the same batch (trap 2). Undefined if nothing changed, or nothing worth a write of
-   * its own.
+   * The hard state to write before `entries`, in the same batch (trap 2). Undefined if it has not changed, or if the
+   * change is not worth a write of its own.
    */
   readonly hardState: HardState | undefined
-  /** Append these. If entries[0].index is at or below the end of the stored log, truncate that log there first. */
+  /**
+   * The entries to append. If the first one's index is at or below the end of the stored log, the log must be truncated
+   * there first.
+   */
   readonly entries: readonly Entry[]
-  /** Set if there is anything to write. Pass it to persisted() once this Ready is synced. */
+  /** Identifies this Ready's write; undefined if there is nothing to write. Pass it to persisted() after the sync. */
   readonly token: PersistToken | undefined
   /**
-   * May be sent at once, even before the write begins: the leader sends appends in parallel with its own sync (trap 4).
+   * Messages that may be sent at once, even before the write begins: the leader sends appends in parallel with its own
+   * sync (trap 4).
    */
   readonly messages: readonly Message[]
   /**
-   * Must not be sent before this Ready is synced. If it has nothing to write, all earlier ones must be synced (trap 1).
+   * Messages that must not be sent before this Ready is synced. If this Ready has nothing to write, they wait until all
+   * earlier Readies are synced (trap 1).
    */
   readonly messagesAfterSync: readonly Message[]
   /**

@@ -22,7 +22,7 @@ import { senderOf } from './follower.ts'
 /** Starts a campaign when the election timer expires. */
 export function campaign(state: RaftState): void {
   if (!state.mayCampaign) {
-    // This node cannot replace the leader, but it must stop following it, since the others need this node's vote.
+    // This node may not campaign. But it must stop following the silent leader, so that it can vote for others.
     state.becomeFollower(state.term)
     state.timer.reset()
     return
@@ -52,7 +52,7 @@ export function handleTimeoutNow(state: RaftState, leader: Member): void {
  */
 export function handleVoteResponse(state: RaftState, message: VoteResponse): boolean {
   if (state.role !== (message.pre ? 'preCandidate' : 'candidate')) return false
-  // The vote may have been given to a longer log, part of which this node has lost since.
+  // Ignore a response to a request from before this node lost data: the vote may have been given for a longer log.
   if (message.asked !== state.doubt) return false
   const isStale = message.pre && message.granted && message.term !== state.term + 1
   if (isStale) return false

@@ -83,7 +83,8 @@ export function recordDoubts(state: RaftState): void {
 export function handleReportedDoubt(state: RaftState, progress: Progress, doubt: number): boolean {
   if (doubt === progress.doubt) return true
   if (doubt < progress.doubt) return doubt === 0 && isDoubtOver(state, progress)
-  // The doubt ends when the peer holds this entry. An idle cluster would append no other one.
+  // The peer reports a new data loss, and is trusted again once it holds an entry that was committed after this report.
+  // Append a no-op for that, since an idle cluster would append nothing.
   const provingIndex = state.appendOwn(EntryType.noop, NO_DATA)
   progress.enterDoubt(doubt, provingIndex, false)
   return true

@@ -24,7 +24,8 @@ export function handleAppend(state: RaftState, message: AppendRequest): void {
   }
   if (!appendEntries(state, message)) return
   const last = Math.max(prevIndex + entries.length, log.baseIndex)
-  // After `last` the two logs may still differ (figure 2, AppendEntries rule 5).
+  // Commit only up to the end of this append, because later entries of this log may still differ from the leader's
+  // (figure 2, AppendEntries rule 5).
   log.commitTo(Math.min(message.commit, last))
   acknowledge(state, senderOf(message), last)
 }

@@ -29,7 +29,7 @@ export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
   return { index, term, membership }
 }
 
-/** This checkpoint is durable. From now on it is offered to peers, unless there is a newer one. */
+/** Records a durable checkpoint. From now on it is offered to peers, unless there is a newer one. */
 export function takeCheckpoint(state: RaftState, mark: SnapshotMark): void {
   const { log } = state
   if (mark.index <= state.checkpointIndex) return
@@ -101,8 +101,8 @@ export function install(state: RaftState, mark: SnapshotMark): boolean {
   const { log } = state
   if (log.holdsCommitted(mark.index, mark.term)) {
     log.commitTo(mark.index)
-    // The store keeps only the newest checkpoint. This one has replaced the former one there, so this is the one to
-    // offer.
+    // The store keeps only the newest checkpoint. The received one has replaced the previous one there, so it is the
+    // one to offer to peers.
     if (mark.index > state.checkpointIndex) state.checkpoint = mark
     return false
   }

@@ -206,14 +206,17 @@ function replicateTo(state: RaftState, progress: Progress): void {
   if (progress.mode === 'probe') {
     if (progress.maySend) sendAppend(state, progress, [])
   } else if (Math.min(log.commitIndex, progress.nextIndex - 1) > progress.sentCommit) {
-    // No append has carried the new commit index. An empty append costs both nodes an event-loop turn, and the next
-    // regular append may follow soon.
+    // No append has carried the new commit index to this peer. Wait briefly before sending an empty append for it: that
+    // costs both nodes an event-loop turn, and the next regular append may follow soon.
     if (isNoticeDue) sendAppend(state, progress, [])
     else progress.noticeTick = Math.min(progress.noticeTick, state.ticks + tuning.commitNoticeTicks)
   }
 }
 
-/** One read fills the peer's window. With smaller reads, a peer that lags may never catch up with a busy leader. */
+/**
+ * Asks the driver to read entries from storage for a lagging peer. One read fills the peer's window of in-flight bytes,
+ * since with smaller reads the peer may never catch up with a busy leader.
+ */
 function requestLoad(state: RaftState, progress: Progress): void {
   const { appendBytesMax, inflightBytesMax } = state.tuning
   progress.loading = true

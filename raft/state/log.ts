@@ -17,9 +17,15 @@ const ENTRY_OVERHEAD_BYTES = 64
 const EVICT_TO = 7 / 8
 /** The cache keeps this much even if no reader lags. */
 const CACHE_BYTES_MIN = 2 * 1024 * 1024
-/** The cache reaches back this many times as far as its readers did, so that their lag can grow without a miss. */
+/**
+ * The entry cache keeps this many times as many applied entries as its slowest reader has needed, so that the reader's
+ * lag can grow without a cache miss.
+ */
 const LAG_HEADROOM = 2
-/** The reach of the cache halves in about five steps, so that it still serves a reader that comes every few seconds. */
+/**
+ * Each `shrinkCache` multiplies the number of applied entries that the cache keeps by this factor. The number halves in
+ * about five calls, so the cache still serves a reader that comes every few seconds.
+ */
 const SHRINK_TO = 7 / 8
 
 export function entryBytes(entry: Entry): number {
@@ -56,7 +62,7 @@ export interface LogPosition {
  */
 export class RaftLog {
   readonly #entries: Entry[] = []
-  /** Index of #entries[0]; lastIndex + 1 if there is none. */
+  /** The log index of the oldest entry in memory; lastIndex + 1 if there is none. */
   #memoryFirst: LogIndex
   #memoryBytes = 0
   readonly #memoryBytesMax: number
@@ -236,7 +242,7 @@ export class RaftLog {
 
   /**
    * Empties the log, which then continues after `base`. A durable checkpoint reflects everything up to the base (§7).
-   * Until storage has synced this, a crash brings back the former log, whose committed part is still valid.
+   * Until storage has synced this, a crash brings back the previous log, whose committed part is still valid.
    */
   reset(base: LogPosition): void {
     invariant(

@@ -173,7 +173,8 @@ export class Progress {
     const isProbed = this.mode === 'probe' && rejectedIndex === this.nextIndex - 1
     if (!this.#hasReconnected || !isProbed) return false
     this.matchIndex = 0
-    // A doubt that was over stays over, since it was about an earlier loss.
+    // If the peer's last reported data loss (its doubt) was resolved, it stays resolved although `matchIndex` is reset.
+    // That doubt was about an earlier loss.
     this.provingIndex = 0
     this.nextIndex = Math.max(1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false

@@ -53,7 +53,7 @@ export class RaftState {
   readonly timer: ElectionTimer
   readonly outbox = new Outbox()
 
-  /** Invariant 1. */
+  /** The current term. It never decreases (invariant 1). */
   #term: Term
   /** The id that got this term's vote; '' if none did. Invariant 2. */
   #vote: NodeId | ''
@@ -120,9 +120,9 @@ export class RaftState {
     const recovered = { ...options.recovered, hardState: { ...hardState, commit } }
     this.log = new RaftLog(recovered, this.tuning.cacheBytesMax, checkpoint)
     this.checkpoint = checkpoint
-    // The hard state may lack the newest term. An installed checkpoint lies in another store, and may have been synced
-    // before the hard state that recorded its term. A node in doubt may have lost the record of the term of its last
-    // entries.
+    // The hard state may be missing the newest term. An installed checkpoint lies in another store, and may have been
+    // synced before the hard state that recorded its term. A node in doubt may have lost the record of the term of its
+    // last entries.
     const termSeen = this.#doubt === 0 ? (checkpoint?.term ?? 0) : this.log.lastTerm
     this.#term = Math.max(hardState.term, termSeen)
     this.#vote = termSeen > hardState.term ? '' : hardState.vote
@@ -374,7 +374,8 @@ export class RaftState {
 
   send(to: Member, body: MessageBody, term = this.#term): void {
     const from = this.self
-    // An object that begins with a spread would get a new hidden class for each message.
+    // The envelope's fields come first, because an object that begins with a spread would get a new hidden class in V8
+    // for each message.
     this.outbox.post({
       from: from.id,
       to: to.id,
