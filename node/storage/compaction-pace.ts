@@ -19,7 +19,10 @@
  */
 const PIECE_BYTES = 256 * 1024
 const PIECE_BYTES_MAX = 4 * 1024 * 1024
-/** A pause takes this many times as long as the step before it. It ends early when enough bytes are appended. */
+/**
+ * A compaction pauses this many times as long as its last copy step took. The pause ends early when enough bytes are
+ * appended to the log.
+ */
 const PAUSE_SHARE = 4
 const PAUSE_MS_MAX = 500
 /** Bytes that are copied for each byte that is appended. */
@@ -51,7 +54,7 @@ export class CompactionPace {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES, this.#owed))
   }
 
-  /** Counts a step of `bytes` that was written in `tookMs`. Resolves when it is time for the next step. */
+  /** Records that a copy step has written `bytes` in `tookMs`. Resolves when the next step may begin. */
   async copied(bytes: number, tookMs: number): Promise<void> {
     this.#count(bytes)
     this.#owed = Math.max(0, this.#owed - bytes)

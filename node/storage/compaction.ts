@@ -36,7 +36,7 @@ const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
   readonly group: GroupId
-  /** The log begins here from now on; at most one after the checkpoint. */
+  /** The index of the log's first entry after the compaction. It is at most one above the checkpoint's index. */
   readonly firstIndex: LogIndex
   /**
    * Index of the newest checkpoint, by default `firstIndex - 1`. A damaged entry up to it counts as missing; one above
@@ -115,7 +115,7 @@ export class Compaction {
 
   async run(target: GroupLog, plan: CompactionPlan): Promise<CompactionResult> {
     const { firstIndex, checkpointIndex = firstIndex - 1 } = plan
-    // Newer segments are skipped: they receive the concurrent writes.
+    // Only segments before the one with the last synced batch are compacted, since the others are still written to.
     const end = this.#log.syncedSegment
     const live = [plan.live, ...(plan.pinned?.() ?? [])]
     await target.compact(firstIndex, checkpointIndex, { live, keepFrom: end })
@@ -168,7 +168,7 @@ export class Compaction {
 
   async #use(): Promise<Map<number, SegmentUse>> {
     const logs = [...this.#log.logs]
-    // Entries that are being replaced by an append stay needed until that append is synced.
+    // First wait until all truncations and resets are synced. Until then, the entries that they discard are needed.
     for (let busy = logs[0]; busy !== undefined; busy = logs.find((log) => log.isVoiding)) {
       await busy.append({ entries: [] })
     }

@@ -121,7 +121,7 @@ function checkRestored(dataDir: string, names: readonly string[]): void {
  */
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
   const { dataDir, files, isRestore } = options
-  // A directory that cannot be listed is missing, or fails below with a better error.
+  // Ignore a failure to list the directory: either it does not exist yet, or opening it fails with a clearer error.
   const names: readonly string[] = await files.list(dataDir).catch(() => [])
   if (!isRestore) checkRestored(dataDir, names)
   const streams = new StreamFiles(files, storagePlaces(dataDir).streams, names.includes('streams'))
@@ -297,7 +297,7 @@ class Opening {
       await identity.begin()
       return identity
     }
-    // The lost record may have included a mark that this node has lost data, so the node is marked as in doubt.
+    // A record of the store was lost. It may have been the mark that this node has lost data, so that mark is set.
     const what = origin === 'missing' ? this.#loss : 'a record of the store was damaged'
     await identity.begin((put) => this.#doubts.raise(this.#mark(bootId, what), [put]))
     return identity
@@ -325,8 +325,8 @@ class Opening {
     if (mismatch === undefined) return
     const { base, forgets, what } = mismatch
     if (forgets) {
-      // The log began after a checkpoint that is lost too. Without this mark nothing shows that the node belonged to a
-      // cluster.
+      // The log began after a checkpoint that is lost too. So record in the identity that the node belonged to a
+      // cluster, since nothing else would show that.
       await this.#identity.markFounded()
       this.#refuseIfAlone(recovered.memberships.at(-1), { file: this.#logDirectory, offset: 0, what })
       await this.#doubts.raise(this.#mark(this.#identity.bootId, what))

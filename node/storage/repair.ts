@@ -190,7 +190,7 @@ function generateIncarnation(): never {
 
 interface LogFindings {
   readonly findings: readonly string[]
-  /** A start would truncate or reset synced data. */
+  /** Whether starting the node would discard synced data, by truncating or resetting the log. */
   readonly forgets: boolean
   /** The newest membership in log and checkpoint. */
   readonly membership: Entry | undefined
@@ -251,7 +251,8 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
     if (unused.length > 0) await quarantineFiles(options.files, options.dataDir, options.wallNow(), 'streams', unused)
   }
   if (!isUseless && storage.doubt !== undefined) {
-    // Done before the doubt is cleared: a directory without a cluster id might help to bootstrap a second cluster.
+    // Store the cluster id before the mark of data loss is cleared. A directory with neither of the two might help to
+    // bootstrap a second cluster.
     if (isEmpty && membership !== undefined && storage.identity.clusterId === undefined) {
       await storage.identity.setClusterId(decodeMembership(membership.data).clusterId)
     }

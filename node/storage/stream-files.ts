@@ -109,7 +109,7 @@ export class StreamFiles {
     const file = (await unlessMissing(this.#files.open(path))) ?? (await this.#files.open(path, { create: true }))
     await this.#files.syncDirectory(this.#directory)
     this.#synced.add(name)
-    // Somebody may have deleted the file that is open under this name.
+    // Close any descriptor that is open for reading under this name, since it may belong to a file that was deleted.
     await this.#reads.run(() => this.#closeFile(name))
     return file
   }

@@ -55,7 +55,7 @@ const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 /** `repeat` does at most this many steps in one event-loop turn, even if the clock says that they took no time. */
 const STEPS_PER_TURN = 8
 
-/** One of the groups whose logs are kept here. */
+/** A Raft group whose log is kept in this write-ahead log. */
 interface Member {
   readonly state: GroupState
   readonly log: GroupLog
@@ -87,7 +87,7 @@ export class Wal implements SharedLog {
   #syncedSegment: number
   #compaction: Promise<unknown> = Promise.resolve()
   #endPause: (() => void) | undefined
-  /** The pause of a compaction ends when the log has written this many bytes. */
+  /** A paused compaction resumes early when the log's count of written bytes reaches this value. */
   #pauseEnd = Number.POSITIVE_INFINITY
   #isEnding = false
   #failure: StorageFailedError | undefined
@@ -312,14 +312,14 @@ export class Wal implements SharedLog {
         const batch = this.#builder.take()
         const marks = batch.records === 0 && this.#markerWanted
         this.#markerWanted = false
-        // Appends without records wait only for the appends before them, which are synced here.
+        // A batch without records needs no write. Its appends wait only for earlier appends, which are synced by now.
         if (batch.records > 0 || marks) await this.#write(batch)
         this.#settle(batch)
       }
     } catch (error) {
       this.#fail(error)
     }
-    // Synchronous with the loop's last check, so that no append is missed between the two.
+    // Synchronous with the loop's last check for waiting appends, so that none can arrive in between and be missed.
     this.#running = undefined
   }
 
@@ -376,8 +376,7 @@ export class Wal implements SharedLog {
 
   async #removeFiles(manifest: SegmentManifest, sequences: readonly number[], sparesMax: number): Promise<void> {
     const segments = this.#catalog.remove(sequences)
-    // Data that was lost before the oldest segment cannot matter any more, so the missing segments count as removed
-    // too.
+    // Segments that were lost before the oldest remaining segment no longer matter, so list them as removed too.
     const first = this.#catalog.first
     const lost: number[] = []
     for (let sequence = manifest.value.removedBelow; sequence < first; sequence++) lost.push(sequence)

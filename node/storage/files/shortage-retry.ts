@@ -15,8 +15,8 @@ const codes = ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']
 /** Calls that change a file or make a change durable. If memory runs out in one of them, the effect is unknown. */
 const writes = ['write', 'writev', 'pwrite', 'fsync', 'fdatasync']
 /**
- * Matches the messages for a shortage of file descriptors, because LevelDB's errors lack the system's error code. These
- * messages can only come from opening a file, so nothing was written.
+ * Matches the messages for a shortage of file descriptors, because LevelDB's errors do not have the system's error
+ * code. These messages can only come from opening a file, so nothing was written.
  */
 const words = /: (Too many open files|Too many open files in system|File table overflow)$/
 const CAUSES_MAX = 5

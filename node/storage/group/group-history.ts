@@ -35,8 +35,8 @@ import { RetainedTable } from './retained-table.ts'
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
 
 /**
- * What is missing before the next record: records that were removed because they are obsolete, or damaged ones that may
- * still be valid.
+ * The kind of a gap that recovery finds between two records: the missing records were either removed as obsolete, or
+ * are damaged and may still be valid.
  */
 export type Hole = 'removed' | 'damaged'
 
@@ -164,7 +164,7 @@ export class GroupHistory {
     return this.#firstUnmet
   }
 
-  /** Entries at or below this are committed. */
+  /** The index up to which the recovered entries are known to be committed. */
   get settled(): LogIndex {
     return this.#settled
   }
@@ -268,7 +268,9 @@ export class GroupHistory {
 
   // ---- chains
 
-  /** The chain that holds the entry of this index and term, or begins right after it. */
+  /**
+   * Returns the chain of consecutive entries that holds the entry with this index and term, or begins right after it.
+   */
   #chainWith(index: LogIndex, term: Term): Chain | undefined {
     return this.#chains.findLast(
       (chain) =>

@@ -2,10 +2,10 @@
  * One group's log: the `LogStorage` that Raft's driver gets. It also has the group's *retained* entries: entries that
  * are no longer part of the log, but that messages still refer to.
  *
- * Entries of the log live in two places. Those whose batch is synced are on disk and in the index. The newer ones, the
- * tail, are still objects in memory, so that reads see them at once. `append` changes both synchronously, so a
- * truncation never waits for the disk. If the write of an entry completes after the entry was truncated, the result is
- * recognised and ignored.
+ * Entries of the log are either on disk or in memory. Those whose batch is synced are on disk and in the index. The
+ * newer ones, the tail, are still objects in memory, so that reads see them at once. `append` changes both
+ * synchronously, so a truncation never waits for the disk. If the write of an entry completes after the entry was
+ * truncated, the result is recognised and ignored.
  *
  * Invariants:
  * 1. The tail continues the index without a gap: tail[0].index === index.lastIndex + 1.
@@ -31,7 +31,7 @@ import type { GroupHistory } from './group-history.ts'
 import { type EntryCutter, HeldEntries, type Need } from './held-entries.ts'
 import { CHUNK_ROWS } from './retained-chunk.ts'
 
-/** The entries of a read are decoded in one event-loop turn. */
+/** The most entries that one call of `read` returns, limited because they are all decoded in one event-loop turn. */
 const READ_ENTRIES_MAX = 4_096
 
 /** `#tail` is trimmed once this many of its entries have reached the disk, or when all of them have. */
@@ -126,7 +126,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   reset(base: Base): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     // Entries covered by the checkpoint are committed, and this node has acknowledged them. Write that commit index
-    // first, so that a restart keeps them. If that write fails, so does the next.
+    // first, so that a restart keeps them. Its error is ignored here, since the write of the reset then fails too.
     this.persistCommit().catch(() => {})
     const voidsFrom =
       this.held.index.lowestSegmentFrom(this.#settled + 1) ?? (this.#tail.length > 0 ? this.#shared.segment : undefined)
@@ -229,7 +229,7 @@ export class GroupLog implements LogStorage, PlacementSink {
       const placement = new PlacementBuilder()
       const bytes = this.held.collect(next, bytesMax, placement)
       const { lastIndex } = this.held.index
-      // The entries in memory may follow only if none on disk is left out before them.
+      // If `bytesMax` has ended the read before the last entry on disk, adding entries from memory would leave a gap.
       const isCutShort = (placement.indexes.at(-1) ?? lastIndex) < lastIndex
       const young = isCutShort ? [] : this.#youngFrom(Math.max(next, lastIndex + 1), bytesMax - bytes, placement)
       if (placement.indexes.length === 0) return young
@@ -302,8 +302,9 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Reads about `bytesMax` of the held entries from `from` to `last`, so that `onDamaged` learns of damage. It leaves out
-   * those above the checkpoint, where damage is fatal. Returns where to continue, or undefined at the end.
+   * Reads about `bytesMax` of the stored entries from `from` to `last`, and reports damaged ones to `onDamaged`.
+   * Entries above the checkpoint are not read, because damage to them is fatal. Returns the index at which to continue,
+   * or undefined at the end.
    */
   async verify(
     from: LogIndex,
@@ -320,7 +321,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   onPlaced(entry: Entry, segment: number, offset: number): void {
-    // An entry that a later append truncated is not in the tail any more, and neither are the entries after it.
+    // Ignore the write of an entry that a later append has truncated. Such an entry is no longer in `#tail`, and
+    // neither are the entries after it.
     if (this.#tail[this.#tailDone] !== entry) return
     this.held.index.push(segment, offset, entry.data.length)
     this.#tailDone++

@@ -14,7 +14,7 @@ import type { RetainedTable } from './retained-table.ts'
 export interface LiveEntries {
   has(index: LogIndex): boolean
   readonly size: number
-  /** In ascending order. */
+  /** Iterates over the indexes in ascending order. */
   [Symbol.iterator](): Iterator<LogIndex>
 }
 
@@ -32,7 +32,7 @@ export interface SegmentUse {
   retained: number
 }
 
-/** Which entries below the log's new beginning are needed. */
+/** Tells a compaction which entries to keep among those before the log's new first entry. */
 export interface Need {
   readonly live: readonly LiveEntries[]
   /**
@@ -103,10 +103,10 @@ export class HeldEntries {
   put({ index, term, data }: Entry, sequence: number, offset: number): void {
     this.#retained.put(index, sequence, offset, data.length)
     this.#damagedRetained.delete(index)
-    // This repairs the log's copy too, unless the log has another entry at this index, which the leader has yet to
-    // replace.
+    // The new retained copy also replaces a damaged copy in the log, unless the log has an entry of another term at
+    // this index, which the leader has yet to replace.
     if (!this.isDamaged(index) || this.terms.termAt(index) !== term) return
-    // A shorter copy has only some of the entry's messages (`EntryCutter`), and the log sends whole entries.
+    // A copy from which messages were removed cannot repair the log, because Raft replicates whole entries.
     if (data.length !== this.index.bodyBytesOf(index)) return
     this.#damaged.delete(index)
     this.index.move(index, sequence, offset, data.length)
@@ -254,12 +254,15 @@ export class HeldEntries {
     return next
   }
 
-  /** The place of the retained entry, if it can be read there. */
+  /** Returns the location of the retained entry on disk, or undefined if the entry is not retained or is damaged. */
   retainedLocation(index: LogIndex): RetainedLocation | undefined {
     return this.#isRetainedDamaged(index) ? undefined : this.#retained.locationOf(index)
   }
 
-  /** Retains the log's undamaged entries up to `last`. Returns those that were retained already. */
+  /**
+   * Adds the log's undamaged entries up to `last` to the retained entries. Returns the indexes of those that were
+   * retained already.
+   */
   #retainFromLog(last: LogIndex): LogIndex[] {
     const had: LogIndex[] = []
     let next = this.index.firstIndex

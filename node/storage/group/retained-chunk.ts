@@ -33,7 +33,10 @@ export class RetainedChunk {
   /** The log index of the first entry, if the chunk was taken over from the log's index table as a whole page. */
   #firstOfPage: LogIndex = 0
 
-  /** Makes a chunk of a whole page that the log is about to drop. `first`: index of the page's first entry. */
+  /**
+   * Makes a chunk from a whole page of the log's index table, which the log is about to drop. `first` is the log index
+   * of the page's first entry.
+   */
   static ofPage({ sequences, offsets, bodyBytes }: IndexPage, first: LogIndex): RetainedChunk {
     const chunk = new RetainedChunk()
     chunk.sequences = sequences
@@ -49,7 +52,7 @@ export class RetainedChunk {
     return this.#indexes === undefined ? this.#firstOfPage + row : (this.#indexes[row] as LogIndex)
   }
 
-  /** Index of the first row. The chunk must not be empty. */
+  /** The log index of the chunk's first entry. The chunk must not be empty. */
   get first(): LogIndex {
     return this.indexAt(0)
   }
@@ -62,7 +65,7 @@ export class RetainedChunk {
     return CHUNK_ROWS - this.count
   }
 
-  /** The first row whose index is at least `index`. */
+  /** Returns the number of the first row whose log index is at least `index`. */
   lowerBound(index: LogIndex): number {
     if (this.#indexes === undefined) return Math.max(0, Math.min(this.count, index - this.#firstOfPage))
     let low = 0
@@ -75,7 +78,7 @@ export class RetainedChunk {
     return low
   }
 
-  /** The row of this index; −1 when there is none. */
+  /** Returns the number of the row with this log index, or −1 if there is none. */
   rowOf(index: LogIndex): number {
     const row = this.lowerBound(index)
     return row < this.count && this.indexAt(row) === index ? row : -1

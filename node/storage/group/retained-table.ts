@@ -28,7 +28,10 @@ export class RetainedTable {
   #chunks: RetainedChunk[] = []
   /** The chunk that was looked up last. The next lookup is mostly in the same one. */
   #recent = 0
-  /** Selects the entries that a compaction has dropped, while they are being purged. The purge has reached `from`. */
+  /**
+   * Selects the entries that a compaction has dropped, while they are being purged from the chunks. The purge has
+   * reached the log index `from`.
+   */
   #drop: (Drop & { from: LogIndex }) | undefined
   /** The entries that were added or moved since the last call of `drop`, which therefore does not apply to them. */
   readonly #spared = new Set<LogIndex>()
@@ -37,13 +40,13 @@ export class RetainedTable {
     return this.#find(index) !== undefined
   }
 
-  /** The place of the entry, if it is retained. */
+  /** Returns the location of the entry on disk, or undefined if the entry is not retained. */
   locationOf(index: LogIndex): RetainedLocation | undefined {
     const chunk = this.#find(index)
     return chunk?.locationAt(chunk.rowOf(index))
   }
 
-  /** Adds the entry, or records its new location. `offset`: of its record's header. */
+  /** Adds the entry, or records its new location. `offset` is where its record begins in the segment `sequence`. */
   put(index: LogIndex, sequence: number, offset: number, bodyBytes: number): void {
     invariant(sequence <= SEQUENCES_MAX, 'the sequence of a segment fits into its column')
     if (this.#drop !== undefined) this.#spared.add(index)
@@ -162,7 +165,7 @@ export class RetainedTable {
 
   // ---- chunks
 
-  /** The chunk that has a row of this index, if the row is not dropped. */
+  /** Returns the chunk that holds the entry with this index. Undefined if there is none, or the entry was dropped. */
   #find(index: LogIndex): RetainedChunk | undefined {
     const chunk = this.#chunks[this.#chunkOf(index)]
     if (chunk === undefined) return undefined
@@ -202,14 +205,15 @@ export class RetainedTable {
     const chunk = this.#chunks[number]
     if (chunk === undefined) return this.#addChunk()
     if (chunk.freeRows > 0) return chunk
-    // Rows mostly come in ascending order, so a full last chunk is left full.
+    // Entries mostly arrive in ascending order. So an entry after the last one begins a new chunk, and the full chunk
+    // is not split.
     if (number === this.#chunks.length - 1 && index > chunk.last) return this.#addChunk()
     const upper = chunk.splitOff(CHUNK_ROWS / 2)
     this.#chunks.splice(number + 1, 0, upper)
     return index < upper.first ? chunk : upper
   }
 
-  /** Removes the rows from `index` on and returns them, to be appended again. */
+  /** Removes the entries from `index` on, and returns them as chunks, which the caller appends again. */
   #cutFrom(index: LogIndex): RetainedChunk[] {
     const number = this.#chunkFrom(index)
     const cut = this.#chunks[number]

@@ -17,12 +17,15 @@ import { placeSeed } from './segment.ts'
 /** Bodies up to this size are copied after their headers. */
 const COPIED_BODY_BYTES_MAX = 4096
 /**
- * With at most this many, headers (one buffer between two bodies) and bodies stay below IOV_MAX, 1,024. So one write is
- * one system call.
+ * The most bodies in one batch that are written without a copy. Each needs two buffers, one for itself and one for the
+ * headers before it. So a batch stays below IOV_MAX (1,024 buffers), and is written with one system call.
  */
 const UNCOPIED_BODIES_MAX = 500
 
-/** Records `from` (inclusive) to `to` (exclusive) of one append; its head, if it has one, is record 0. */
+/**
+ * The records of one append that go into a batch: `from` (inclusive) to `to` (exclusive). If the append has a `head`
+ * record before its entries, that is record 0.
+ */
 interface Part {
   readonly append: PendingAppend
   readonly from: number
@@ -108,13 +111,13 @@ export function placeBatch(batch: Batch, segment: number, offset: number): void 
 export class BatchBuilder {
   readonly #recordBytesMax: number
   readonly #waiting: PendingAppend[] = []
-  /** How many records of the first waiting append earlier batches have taken. */
+  /** How many records of the first waiting append are already in earlier batches. */
   #taken = 0
   /** Headers and copied bodies of the batch that is being written. The next batch reuses this memory. */
   #arena = Buffer.allocUnsafeSlow(64 * 1024)
   #arenaUsed = 0
 
-  /** `recordBytesMax`: limit of one batch. Only a single record that is larger exceeds it. */
+  /** `recordBytesMax` limits the bytes of the records in one batch. A larger record gets a batch of its own. */
   constructor(recordBytesMax: number) {
     this.#recordBytesMax = recordBytesMax
   }
@@ -133,7 +136,10 @@ export class BatchBuilder {
     return this.#waiting.splice(0)
   }
 
-  /** The next batch, in the order of the appends. It has no records when nothing waits, or only empty appends. */
+  /**
+   * Removes the records of the next batch from the waiting appends, in order, and returns the batch. It has no records
+   * if no append waits, or if all waiting appends are empty.
+   */
   take(): Batch {
     const parts: Part[] = []
     const fill = { records: 0, recordBytes: 0, uncopied: 0 }

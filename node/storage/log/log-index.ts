@@ -45,7 +45,7 @@ export class LogIndexTable {
   readonly use = new SegmentBytes()
   #firstIndex: LogIndex
   #pages: IndexPage[] = []
-  /** Rows at the front of the first page that were dropped. */
+  /** The number of rows at the front of the table's first page whose entries were dropped. */
   #skipped = 0
   #count = 0
   /** Entries whose repaired copy was written to a newer segment. All other entries are on disk in index order. */
@@ -55,7 +55,7 @@ export class LogIndexTable {
     this.#firstIndex = firstIndex
   }
 
-  /** Index of the first entry held, or of the first to come. */
+  /** The log index of the table's first entry. If the table is empty, the index of the next entry to be added. */
   get firstIndex(): LogIndex {
     return this.#firstIndex
   }
@@ -68,7 +68,7 @@ export class LogIndexTable {
     return index >= this.#firstIndex && index <= this.lastIndex
   }
 
-  /** Adds the entry after the last one. `offset`: of its record's header. */
+  /** Adds the location of the next entry. `offset` is where its record begins in the segment `sequence`. */
   push(sequence: number, offset: number, bodyBytes: number): void {
     const row = this.#skipped + this.#count
     if (row === this.#pages.length * PAGE_ENTRIES) {
@@ -165,7 +165,7 @@ export class LogIndexTable {
     return row % PAGE_ENTRIES === 0 && index + PAGE_ENTRIES - 1 <= last ? this.#pageOf(row) : undefined
   }
 
-  /** How many entries the page has from this one on, this one included. */
+  /** Returns the number of rows from the entry `index` (inclusive) to the end of its page of the table. */
   entriesInPage(index: LogIndex): number {
     return PAGE_ENTRIES - (this.#rowOf(index) % PAGE_ENTRIES)
   }

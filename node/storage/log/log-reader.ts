@@ -15,7 +15,7 @@ import { type LogIdentity, placeSeed, segmentName, segmentSeed } from './segment
 import { Semaphore } from './semaphore.ts'
 import { readAround } from './unreadable.ts'
 
-/** Threads that reads may take, of the 4 in the thread pool. */
+/** The most concurrent reads. Each occupies one of the 4 threads of Node's thread pool. */
 const READS_MAX = 2
 /** A gap of up to this many bytes between two wanted records is read too: that costs less than a second read. */
 const GAP_BYTES_MAX = 64 * 1024

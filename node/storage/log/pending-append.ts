@@ -21,9 +21,9 @@ export interface PendingAppend {
   /** Term of the entry before the first one; 0 for retained entries. */
   readonly previousTerm: Term
   /**
-   * If this append truncates or resets the log: the lowest segment that may hold the discarded records. The segment
-   * that takes the append must outlive the segments from `voidsFrom` on. Otherwise recovery would take the discarded
-   * records for valid ones.
+   * If this append truncates or resets the log: the lowest segment that may hold the discarded records. The segment to
+   * which the append is written must outlive the segments from `voidsFrom` on. Otherwise recovery would mistake the
+   * discarded records for valid ones.
    */
   readonly voidsFrom: number | undefined
   resolve(): void

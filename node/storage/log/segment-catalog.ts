@@ -84,7 +84,7 @@ export class SegmentCatalog {
    */
   removable(candidates: ReadonlySet<number>): number[] {
     const found: number[] = []
-    /** The newest segment so far that stays. */
+    /** The sequence number of the newest segment so far that will not be removed. */
     let kept = -1
     for (const { sequence, guardsFrom } of this.#segments.values()) {
       if (candidates.has(sequence) && kept < guardsFrom) found.push(sequence)

@@ -8,7 +8,7 @@
  * stays sparse (docs/internals/adr/0024).
  *
  * Recovery relies on two rules. First, a segment's successor exists, and its directory entry is synced, before the
- * segment takes its first batch (trap 25). So recovery detects when the last file is lost. Second, files are created
+ * segment gets its first batch (trap 25). So recovery detects when the last file is lost. Second, files are created
  * one after the other, each synced before the next is made. So a crash never leaves a gap in their numbers.
  *
  * This file writes only zeros. The header of a segment is written by the writer.
@@ -28,7 +28,7 @@ export interface PreparationOptions {
   readonly segmentBytes: number
   readonly spares: SegmentSpares
   readonly sequence: number
-  /** Highest segment whose file exists: `sequence` − 1 or more. */
+  /** The highest sequence number whose segment file exists. It is at least `sequence` − 1. */
   readonly highest: number
 }
 
@@ -100,7 +100,7 @@ export class SegmentPreparation {
       spares.putBack(spare)
     }
     const file = await files.open(join(directory, segmentName(sequence)))
-    // An interrupted use before a restart may have left bytes in the file.
+    // Overwrite any existing bytes with zeros: a write that was interrupted before a restart may have left some.
     await this.#fill(file, await file.size())
     return file
   }

@@ -44,7 +44,10 @@ export function* walkBatches(segment: Buffer, seed: number): Generator<FoundBatc
   }
 }
 
-/** Where the first intact batch header with a number above `number` begins, from `from` on and before `to`. */
+/**
+ * Searches the offsets from `from` to `to` (exclusive) for an intact batch header whose batch number is above `number`.
+ * Returns the offset of the first one, or undefined.
+ */
 function findBatchHeader(segment: Buffer, from: number, to: number, seed: number, number: number): number | undefined {
   for (let at = from; at < to; at += SECTOR_BYTES) {
     const header = decodeBatchHeader(segment, at, seed)

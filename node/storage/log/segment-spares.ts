@@ -30,7 +30,7 @@ export interface SparesOptions {
 
 export class SegmentSpares {
   readonly #options: SparesOptions
-  /** Spares whose directory entries are synced. */
+  /** The paths of the files that are ready for reuse. Their directory entries are synced. */
   readonly #paths: string[] = []
 
   constructor(options: SparesOptions) {

@@ -1,5 +1,5 @@
 /**
- * The end of the log: finds the place of each batch and writes the batch there, durably.
+ * The end of the log: finds the location of each batch and writes the batch there, durably.
  *
  * A batch begins at a sector of 512 bytes. On a disk with sectors of 4 KiB a write may therefore rewrite synced bytes,
  * with the same content. This relies on a disk that leaves old or new bytes in a sector after a power loss, not an
@@ -74,7 +74,7 @@ export class SegmentWriter {
   #file: File | undefined
   #end: LogEnd
   #seed: number
-  /** The bytes that large batches have taken in the segment in use. */
+  /** The total size of the large batches in the segment in use. */
   #largeBytes = 0
   /** Whether the disk had space for `AMPLE_SEGMENTS` segments when the writer moved to the current segment. */
   #hasAmpleSpace = false
@@ -110,7 +110,7 @@ export class SegmentWriter {
 
   /**
    * Finds the location for a batch of this size. Moves on to the next segment when the batch does not fit into this
-   * one. `openingBytes`: by how much a segment's first batch is larger.
+   * one. A segment's first batch grows by `openingBytes`, for the state records of the Raft groups.
    */
   async place(batchBytes: number, openingBytes: number): Promise<BatchLocation> {
     const fits = () => {
@@ -152,7 +152,7 @@ export class SegmentWriter {
     await this.#file?.close()
   }
 
-  /** Moves on to the next segment, which must take a first batch of this size. */
+  /** Moves on to the next segment, and makes it large enough for a first batch of `batchBytes`. */
   async #rotate(batchBytes: number): Promise<void> {
     const { sequence, offset, lastBatch, highest } = this.#end
     const { files, directory, identity } = this.#options

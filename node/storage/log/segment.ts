@@ -36,7 +36,7 @@ export interface SegmentHeader {
   readonly firstBatch: number
   /** Offset at which the log ended in the segment before; 0 in the first segment. */
   readonly previousEnd: number
-  /** The file's size. The file had it before the header was written, so a shorter file has lost bytes. */
+  /** The file's size. The file had this size before the header was written, so a shorter file has lost bytes. */
   readonly segmentBytes: number
   readonly identity: LogIdentity
 }

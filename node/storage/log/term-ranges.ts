@@ -67,7 +67,7 @@ export class TermRanges {
     const later = this.#ranges.findIndex((range) => range.firstIndex >= index)
     const rest = later === -1 ? [] : this.#ranges.slice(later)
     const before = this.#ranges[(later === -1 ? this.#ranges.length : later) - 1]!
-    // The range that reaches beyond `index` stays, unless another one begins right there.
+    // If no range of terms begins exactly at `index`, keep the part of the previous range from `index` on.
     this.#ranges = rest[0]?.firstIndex === index ? rest : [{ firstIndex: index, term: before.term }, ...rest]
   }
 

@@ -63,7 +63,10 @@ export class LogScan {
   readonly #segments: SegmentFiles
   readonly #options: ScanOptions
   readonly #damages: PlacedDamage[] = []
-  /** Damage that an earlier start has reported: `sequence:offset`, and the segment that holds its record. */
+  /**
+   * The damage that earlier starts have reported. Maps its location, as `sequence:offset`, to the segment with the
+   * record that accepted it.
+   */
   readonly #accepted = new Map<string, number>()
   readonly #headers = new Map<number, SegmentHeader>()
   /** Segments whose files exist and were not removed on purpose, ascending. */
@@ -147,10 +150,10 @@ export class LogScan {
 
   /**
    * Reports as damage that the file after the segment in use is missing. That file must exist, because it was created
-   * before the segment took its first batch.
+   * before the segment got its first batch.
    */
   #missSuccessor(sequence: number): void {
-    // An earlier start may have reported this, and may have ended before it created the file again.
+    // An earlier start may have reported the missing file, and may have ended before it created the file again.
     const isReported = this.#acceptedIn({ sequence, offset: 0 }) !== undefined
     if (!isReported) this.#damage(sequence, 0, 'the segment is missing')
   }
@@ -169,7 +172,8 @@ export class LogScan {
     }
     const listed = lastRemoved(removed)
     this.#highest = Math.max(listed, this.#present.at(-1) ?? 0)
-    // A file is made only after the first batch of the segment two before it was synced.
+    // The file of segment n + 2 is created only after the first batch of segment n was synced. So the highest file
+    // proves that the segment two before it was in use.
     const proven = this.#present.length === 0 ? listed : Math.max(listed, this.#highest - FILES_AHEAD)
     this.#used = proven
     for (const sequence of this.#headers.keys()) this.#used = Math.max(this.#used, sequence)
@@ -279,9 +283,9 @@ export class LogScan {
   }
 
   #writeAgain({ sequence, bytes }: LogSegment, last: FoundBatch | undefined): void {
-    // A segment's first batch went to disk together with the header.
+    // A segment's first batch was written together with the segment's header, so both are written again.
     const offset = last === undefined || last.offset === SEGMENT_HEADER_BYTES ? 0 : last.offset
-    // A copy, because the segment's memory is used again.
+    // The bytes are copied, because the buffer is reused for the next segment that is read.
     const data = Buffer.from(bytes.subarray(offset, last?.end ?? SEGMENT_HEADER_BYTES))
     this.again = { sequence, offset, data }
   }
@@ -314,7 +318,8 @@ export class LogScan {
       this.#expected = header.number + 1
     }
     this.isGroupLost = header.groups > this.groups.size
-    // A group that appears only after this batch is a new one, so none of its records are lost.
+    // All Raft groups that existed at this batch were found. So a group that appears later is new, and earlier gaps
+    // cannot have hidden any of its records.
     if (!this.isGroupLost && brokenAt === undefined) this.#before = undefined
   }
 

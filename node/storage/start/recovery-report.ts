@@ -23,9 +23,12 @@ export interface LogDamage {
 
 export interface RecoveryReport {
   readonly torn?: Leftover
-  /** Damage that no earlier start has reported; all damage if something may be lost. At most `damagesMax` locations. */
+  /**
+   * The damage that no earlier start has reported, or all damage if data may be lost. It lists at most `damagesMax`
+   * locations.
+   */
   readonly damages: readonly LogDamage[]
-  /** Entries above the checkpoint, or a hard state, may be lost. */
+  /** Whether synced data may be lost: entries above the checkpoint, or Raft's term and vote. */
   readonly forgets: boolean
   /** The newest membership entry that was seen anywhere in the group's log. */
   readonly membership?: Entry

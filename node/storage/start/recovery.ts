@@ -117,6 +117,6 @@ async function fixFiles(scan: LogScan, segments: SegmentFiles): Promise<void> {
   for (const sequence of leftovers) await segments.remove(sequence)
   await segments.removeSpares()
   for (const sequence of absent) await segments.create(sequence)
-  // This also covers files that a process created before it died without syncing their entries.
+  // Always sync the directory: a previous process may have created files and died before it synced their names.
   await segments.syncDirectory()
 }

@@ -9,8 +9,8 @@ export function newestMembership(...entries: readonly (Entry | undefined)[]): En
 }
 
 /**
- * Whether this directory is the only voter in that membership; undefined without one. A learner, a node that was
- * removed and an emptied directory are not the only voter, however few voters there are.
+ * Whether this data directory is the only voter in `membership`; undefined if there is no membership. It is false for a
+ * learner, a removed node and an emptied directory, even if the membership has only one voter.
  */
 export function isSoleVoter(self: Member, membership: Entry | undefined): boolean | undefined {
   if (membership === undefined) return undefined

@@ -43,7 +43,7 @@ export function readBoot(files: Files, dataDir: string): Promise<number> {
 /** Resolves when the boot id is durable. Only then may it be used. Rejects with StorageFailedError. */
 export function writeBoot(files: Files, dataDir: string, bootId: number): Promise<void> {
   return guarded(dataDir, async () => {
-    // A new file that a crash left behind may be torn. It was never current.
+    // Remove any temporary file that a crash left behind. It may be torn, and its boot id was never used.
     if ((await files.list(dataDir)).includes(NEW_NAME)) await files.remove(join(dataDir, NEW_NAME))
     const file = await files.open(join(dataDir, NEW_NAME), { create: true })
     try {

@@ -136,7 +136,8 @@ export class Checkpoints {
         isOpen = false
         const { current } = this
         if (current !== undefined && current.mark.index >= mark.index + (this.#damaged ? 1 : 0)) {
-          // The store makes changes in order. So the newer checkpoint is durable once this delete is.
+          // The current checkpoint is at least as new, so delete the chunks of this one. The store writes in order, so
+          // the current checkpoint is durable once the delete is.
           await remove()
           return current
         }
@@ -161,7 +162,7 @@ export class Checkpoints {
     try {
       const chunk = await this.#store.get(chunkKey(held.generation, n))
       if (chunk !== undefined) return chunk
-      // Another checkpoint may have replaced it during the read.
+      // A missing chunk is not damage if another checkpoint has replaced this one during the read.
       if (this.#find(index) !== held) return undefined
     } catch (error) {
       if (!(error instanceof DamagedValueError)) throw error
@@ -182,7 +183,7 @@ export class Checkpoints {
       held.pins--
       if (held.pins > 0 || this.#pinned.get(index) !== held) return
       this.#pinned.delete(index)
-      // If this fails, the disk has failed, and the store reports that to the code that stops the node.
+      // The error of this delete can be ignored: the store itself reports a disk failure, which stops the node.
       this.#store.write({ deletes: chunkKeys(held.generation, held.info.chunks) }).catch(() => {})
     }
   }
@@ -198,7 +199,8 @@ export class Checkpoints {
     } catch (error) {
       if (!(error instanceof DamagedValueError || error instanceof DamagedCheckpointError)) throw error
       this.#damaged = true
-      // The record is damaged, so nothing is deleted because of it (trap 30).
+      // The checkpoint's record or one of its chunks is damaged. No chunk is deleted on the evidence of damaged data
+      // (trap 30), so all stay until a new checkpoint replaces this one.
       this.#remains = keys
       return
     }
@@ -206,7 +208,10 @@ export class Checkpoints {
     if (leftovers.length > 0) await this.#store.write({ deletes: leftovers })
   }
 
-  /** Reads all chunks. Each has its own checksum; the record has their number and total length. */
+  /**
+   * Reads all chunks of a checkpoint, and throws if one is damaged, or if their number or total length differs from the
+   * checkpoint's record.
+   */
   async #check({ info, generation }: Held): Promise<void> {
     let bytes = 0
     for (let n = 0; n < info.chunks; n++) {

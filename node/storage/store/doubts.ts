@@ -61,7 +61,7 @@ export class Doubts {
   async clear(number: number): Promise<void> {
     if (this.#mark?.number !== number) return
     await this.#store.write({ deletes: [KEY] })
-    // If another doubt arose meanwhile, its mark was written after the delete.
+    // If a new mark was set during the delete, keep it. The store has written that mark after the delete.
     if (this.#mark.number === number) this.#mark = undefined
   }
 }

@@ -35,7 +35,7 @@ const FORMAT = 1
 
 /**
  * The type of a `level` database under Node, which has `compactRange`. The package's types omit that method, because
- * browsers lack it.
+ * it does not exist in browsers.
  */
 type ServerLevel = Level<string, Buffer> & { compactRange(from: string, to: string): Promise<void> }
 

@@ -66,7 +66,7 @@ class StoredSegmentManifest implements SegmentManifest {
   async remove(sequences: readonly number[]): Promise<void> {
     const value = withRemoved(this.#latest, sequences)
     this.#latest = value
-    // The store writes in the order of the calls.
+    // The store writes in the order of the calls, so concurrent removals cannot leave an outdated list on disk.
     await this.#store.write({ puts: [recordPut(KEY, FORMAT, value)] })
     this.#value = value
   }
@@ -82,7 +82,7 @@ export function endOfRemoved({ removedBelow, removed }: RemovedSegments, sequenc
   if (sequence < removedBelow) return removedBelow
   let low = 0
   let high = removed.length
-  // Ranges before `low` begin at or below the segment; ranges from `high` on begin above it.
+  // Binary search: ranges before `low` begin at or below `sequence`, and ranges from `high` on begin above it.
   while (low < high) {
     const middle = (low + high) >>> 1
     if ((removed[middle] as SegmentRange).from <= sequence) low = middle + 1
