@@ -41,7 +41,10 @@ export interface BackfillerOptions {
     readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planBackfill' | 'cursorOf'>
     readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
   }
-  /** Builds one frame for each dead letter of the plan, in order, until the frames reach `bytesMax`. */
+  /**
+   * Copies dead letters that wait to be appended to a stream. `framesOf` builds one frame for each dead letter of the
+   * plan, in order, until the frames reach `bytesMax`.
+   */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read'>
   readonly space: { isShortFor(bytes: number): boolean }

@@ -73,7 +73,7 @@ export class PageStore {
   readonly #missing = new Map<string, Missing>()
   /** The files that have lost pages or ranges. */
   readonly #lost = new Set<string>()
-  /** The files whose last write was refused for lack of space. */
+  /** The files whose last write was refused because the disk was full. */
   readonly #refused = new Set<string>()
   readonly #pulls = new Semaphore(PULLS_MAX)
   #isRepairing = false
@@ -194,7 +194,10 @@ export class PageStore {
     return { bytes, isIntact: checkPages(name, page, count, bytes) }
   }
 
-  /** Resolves with false if the disk is full. */
+  /**
+   * Writes the pages to their files. If the disk is full, removes unneeded files and tries once more. Resolves with
+   * false if there is still no space.
+   */
   async #write(ranges: readonly PageRange[], allBytes?: number): Promise<boolean> {
     const { logger, reclaim } = this.#options
     for (const { name, page, bytes } of ranges) {

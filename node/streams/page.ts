@@ -120,7 +120,10 @@ export class PageWriter {
     this.#timestampMs = timestampMs
   }
 
-  /** Appends `length` bytes to the record. Without `bytes`, the pages that cover this range are marked as unknown. */
+  /**
+   * Appends `length` bytes to the current record. If `bytes` is undefined, the content is unknown, and the affected
+   * pages are later returned without bytes.
+   */
   put(length: number, bytes?: Uint8Array): void {
     for (let at = 0; at < length; ) {
       if (this.#used === PAYLOAD_BYTES) this.#nextPage()

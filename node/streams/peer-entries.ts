@@ -18,7 +18,7 @@ const TRIES_MAX = 2
 /** Damage often hits neighbouring entries, so a query asks for this many. */
 const QUERY_ENTRIES = 256
 
-/** `signal` ends the wait. */
+/** The options for fetching entries from other members. Aborting `signal` ends any wait for them. */
 export type PeerEntriesOptions = Pick<PageStoreOptions, 'clock' | 'others' | 'isConnected' | 'request' | 'signal'>
 
 /** The entries that a member has in the index range from `from` (inclusive) to `to` (exclusive). */

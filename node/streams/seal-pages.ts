@@ -78,7 +78,7 @@ function singlePages(range: PageRange): PageRange[] {
 }
 
 class SealJob {
-  /** The next range. Undefined after the last one. */
+  /** The seal's next range of messages to write. Undefined after the last one. */
   range: StreamRange | undefined
   /**
    * Whether a record with the flag "lost" may overwrite a partly written copy of the real record. The pages are then
@@ -114,7 +114,7 @@ class SealJob {
     return fetched
   }
 
-  /** Adds the next range. Returns the pages that are ready to be written. */
+  /** Writes the record of the seal's next range of messages. Returns the pages that are ready to go to disk. */
   write(logged: LoggedMessages | Uint8Array | undefined): readonly PageRange[] {
     const [range, writer] = [this.range!, this.#writer]
     const { offset, count, bytes, envelope, wallMs } = range
@@ -176,7 +176,7 @@ class LogWindow {
     return entry && this.findIn(entry, range)
   }
 
-  /** Undefined unless this copy of the entry has all messages of the range. */
+  /** Locates the range's messages in this copy of a log entry. Returns undefined if any of them is missing from it. */
   findIn(entry: Entry, { position, count }: StreamRange): LoggedMessages | undefined {
     const [number, first] = [positionFrame(position), positionMessage(position)]
     if (this.#last?.entry !== entry || this.#last.frame?.number !== number) {

@@ -26,7 +26,8 @@ import { type SealSource, sealPages } from './seal-pages.ts'
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 const WAITING_RANGES_MAX = 500_000
 /**
- * The only limit while the disk is full. It is higher, so that the node can still apply an entry that deletes a stream.
+ * While the disk is full, the node stops applying entries only when the unwritten seals exceed this many ranges. The
+ * limit is higher than usual, so that the node can still apply an entry that deletes a stream.
  */
 const STALLED_RANGES_MAX = 4 * WAITING_RANGES_MAX
 /** A pass covers about this many files: it stops at the next boundary between entries. A new file costs two syncs. */
@@ -63,7 +64,7 @@ export class Sealer {
   #bytes = 0
   #ranges = 0
   #added = 0
-  /** All seals with lower numbers are written. */
+  /** The number of the oldest seal that may still be unwritten. All seals with lower numbers are written. */
   #done = 0
   #isStopped = false
 

@@ -29,14 +29,17 @@ interface Probe {
   readonly isFinal: boolean
 }
 
-/** A call rejects with Overloaded if its result depends on a missing page that another member may still have. */
+/**
+ * Reads messages from stream segments. A call rejects with Overloaded if its result depends on a missing page that
+ * another member may still have.
+ */
 export class SegmentReader {
   readonly #pages: Pick<PageStore, 'read'>
   readonly #reach: (segment: StreamSegment) => Promise<void>
   /** Maps a file name and an offset to the page where a read of that offset starts. The oldest entry comes first. */
   readonly #positions = new Map<string, number>()
 
-  /** `reach` resolves when the segment is written. */
+  /** `reach` resolves when the sealer has written all pages of the given segment, or has queued them for repair. */
   constructor(pages: Pick<PageStore, 'read'>, reach: (segment: StreamSegment) => Promise<void>) {
     this.#pages = pages
     this.#reach = reach

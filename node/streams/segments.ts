@@ -6,7 +6,7 @@
  * 2. A file is removed only if neither the machine nor a checkpoint names it: a durable one, one that is being made or
  *    installed, or one that a peer or a backup has pinned. A reply that is being made pins its files too.
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
- *    state that names it. A disk that lacks space is an exception to this and to invariant 2 (`#reclaim`).
+ *    state that names it. A full disk is an exception to this and to invariant 2 (`#reclaim`).
  * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
  * which
  *    would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
@@ -69,7 +69,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #held = new Set<readonly StreamSegment[]>()
   /** The segments of the last install. Their files survive a failed attempt, so the next attempt has less to fetch. */
   #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
-  /** For each file with a range of the wrong size (invariant 4), the first page of the seal with that range. */
+  /**
+   * For each file with a range whose size differs from the size that the machine counted (invariant 4): the first page
+   * of the seal with that range.
+   */
   readonly #wrongSizes = new Map<string, number>()
   /** The total number of pages in all segments at the last call of `takeFreedBytes`. */
   #pages: number
@@ -77,7 +80,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   #isListed = false
   #stopSweeping: (() => void) | undefined
 
-  /** The machine must still have the state of the durable checkpoint. */
+  /** Must be called before any entry is applied, while the machine still has the state of the durable checkpoint. */
   constructor(options: StreamSegmentsOptions) {
     const { machine, membership } = options
     const others = () => otherMembers(membership(), options.own)
@@ -93,7 +96,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     for (const { name, pages } of machine.streams.segments()) this.pages.markWritten(name, pages)
   }
 
-  /** The files are closed after the stop, which fails the calls that still run. */
+  /**
+   * Reports a fatal error, except after the stop: the files are closed then, so calls in progress are expected to fail.
+   */
   readonly #onFatal = (error: unknown): void => {
     if (!this.#stop.signal.aborted) this.#options.onFatal(error)
   }
@@ -107,7 +112,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   readonly #isHeldBack = (name: string, end: number): boolean => end > (this.#wrongSizes.get(name) ?? end)
 
-  /** Invariants 1 and 4. */
+  /**
+   * Whether no checkpoint may be made, because a seal waits for disk space or has a range of the wrong size (invariants
+   * 1 and 4).
+   */
   get holdsBackCheckpoints(): boolean {
     return this.isStalled || this.hasWrongSizes
   }
@@ -227,7 +235,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   /** Returns the value of `incomplete` on the given member, or 0 if the member is down or does not answer in time. */
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, request } = this.#options
-    // Without segments, the member may run a release that does not know the query.
+    // Do not ask if the cluster has no stream segments: the member may then run a release that does not know the query.
     if (machine.streams.totals.segments === 0) return 0
     if (member === own) return this.incomplete
     if (!isConnected(member)) return 0

@@ -9,8 +9,8 @@ import { checkPages, PAYLOAD_BYTES, pageBytes, readPage } from './page.ts'
 import { RecordReader } from './record.ts'
 
 /**
- * Returns the record of the seal's range with this number, or `'torn'` if the file has only a part of it or another
- * record.
+ * Reads the record of the seal's range with this number from the segment file. Returns `'torn'` if the file has only a
+ * part of that record or a different record, and undefined if none of its pages is intact.
  */
 export async function writtenRecord(
   files: Pick<StreamFiles, 'read'>,
@@ -26,7 +26,8 @@ export async function writtenRecord(
   const pages = isIntact.map((_, i) => readPage(pageBytes(bytes, i)))
   const at = start % PAYLOAD_BYTES
   const record = joinParts(pages.map(({ payload }) => payload)).subarray(at, at + end - start)
-  // The pages may belong to a different history, if `meshmq repair` has truncated the log.
+  // Check that the record is the expected one. If `meshmq repair` has truncated the log, the pages may hold other
+  // messages that were sealed before the repair.
   const range = ranges.range(number)
   const next = range.offset + range.count
   const reader = new RecordReader(record)
