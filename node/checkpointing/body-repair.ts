@@ -31,8 +31,8 @@ interface Wanted {
   readonly sinceMs: number
   readonly waiters: (() => void)[]
   /**
-   * Set once all members have answered that they lack the entry: the highest index that any of them had applied. The
-   * entry is still requested from peers.
+   * Set once all members have answered that they do not have the entry: the highest index that any of them had applied.
+   * The entry is still requested from peers.
    */
   lostAsOf?: LogIndex
 }
@@ -132,7 +132,7 @@ export class BodyRepair {
       await this.#pause(backoffMs)
       backoffMs = repaired.length > 0 ? BACKOFF_MS_MIN : Math.min(2 * backoffMs, BACKOFF_MS_MAX)
     }
-    // Synchronous with the loop's last check, so that nothing is added between the two.
+    // No await separates this line from the loop's last check, so `want` cannot add an entry in between.
     this.#running = false
   }
 

@@ -7,7 +7,7 @@
  * 1. One checkpoint is made at a time, and none while an install is written.
  * 2. A checkpoint is never ahead of the log that is synced here. Otherwise a crash would leave a node that has a state,
  *    but not the term and log entries that belong to it.
- * 3. The log keeps what a peer may still need: the entries that followers lack, within a bound in bytes, and all
+ * 3. The log keeps what a peer may still need: the entries that followers are missing, within a bound in bytes, and all
  *    entries above a mark that is being installed somewhere (trap 28). While the disk is nearly full, nothing is kept
  *    for peers that do not respond.
  * 4. A checkpoint is never ahead of the segments that are synced here. Until then the log keeps their messages.
@@ -26,7 +26,7 @@ import type { CheckpointingBasics, CheckpointStore, References, SegmentKeeper } 
 import { TrailingLog } from './trailing-log.ts'
 
 /**
- * Bytes of log below a checkpoint that stay even if no follower lacks them, so that a briefly absent peer needs no
+ * Bytes of log below a checkpoint that stay even if no follower needs them, so that a briefly absent peer needs no
  * install.
  */
 const TRAILING_BYTES = 16 * 1024 * 1024
@@ -103,7 +103,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
    * its own share: all nodes apply the same log, so equal shares would make them busy at the same time.
    */
   readonly firstShare?: number
-  /** How much log is kept at most for followers that lack it, bytes. */
+  /** The most log that is kept for lagging followers, bytes. */
   readonly trailingLogBytesMax: number
   /** Called when a new local checkpoint is durable. */
   readonly onMade: () => void
@@ -138,7 +138,7 @@ export class Checkpointer {
   readonly #pinnedBytesMax: number
   readonly #pinned: TrailingLog
   #durable: DurableCheckpoint
-  /** Log bytes applied since the mark of the last checkpoint. */
+  /** Bytes that count towards the next checkpoint: applied log entries, and stream segments that were removed. */
   #bytes = 0
   #dueBytes: number
   /**
@@ -146,7 +146,7 @@ export class Checkpointer {
    * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
    */
   #isBusy = false
-  /** The current checkpoint is damaged, so even one at the same index is better. */
+  /** Whether the current checkpoint is damaged. If so, a new one is made even if no entry was applied since. */
   #isDamaged = false
   #running: Promise<void> | undefined
   /** The compaction that is waiting to run, if any. With `keepsLog` it frees space without dropping more of the log. */
@@ -210,7 +210,7 @@ export class Checkpointer {
 
   /** Called once the node runs. Resumes the last compaction, which a stop or a crash may have interrupted. */
   start(): void {
-    // Do not shorten the log here, because it is not known yet how much of it the peers lack.
+    // Do not shorten the log here, because it is not known yet how much of it the peers still need.
     if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
     this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
       // This timer may fire on all nodes at the same time. So a busy node waits until enough log has accumulated.
@@ -226,7 +226,7 @@ export class Checkpointer {
     if (nowMs - Math.max(this.#startedMs, this.#reclaimedMs) < LOW_SPACE_MS) return
     this.#reclaimedMs = nowMs
     if (this.#bytes > 0 && this.#mayWrite) this.#start()
-    // There is nothing new to write, or it cannot be written now. But the log that was kept for peers can be dropped.
+    // No checkpoint is needed, or none can be written now. But the log that was kept for peers can be dropped.
     else if (this.#durable.mark !== undefined) this.#compact({ keepsLog: false })
   }
 
@@ -256,7 +256,7 @@ export class Checkpointer {
     this.#start()
   }
 
-  /** The current checkpoint cannot be used, so a new one is due at once. */
+  /** Called when the current checkpoint turns out to be damaged. Starts a new checkpoint as soon as possible. */
   renew(): void {
     this.#isDamaged = true
     this.#dueBytes = this.#nextDue()
@@ -460,7 +460,8 @@ export class Checkpointer {
   #firstIndex(mark: SnapshotMark): LogIndex {
     const { driver, pins, trailingLogBytesMax } = this.#options
     const { appliedIndex, firstIndex, peers, persistedIndex } = driver.status()
-    // An installed checkpoint may be ahead of the log, when the log caught up by itself at the last moment.
+    // The checkpoint's index is not a safe bound. If replication caught up just before an install ended, the
+    // installed checkpoint may be ahead of the entries that are applied and synced here.
     const behind = Math.min(mark.index, appliedIndex, persistedIndex) + 1
     // No log is kept for a peer that gets an install. While the disk is nearly full, none is kept for an unresponsive
     // peer either.

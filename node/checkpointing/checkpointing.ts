@@ -58,7 +58,7 @@ export interface CheckpointingOptions
 export interface CheckpointingStatus {
   /** Size of the current checkpoint. */
   readonly bytes: number
-  /** Checkpoints that this process has made, and that it has installed. */
+  /** The number of checkpoints that this process has made. `installed` counts those that it got from a leader. */
   readonly made: number
   readonly installed: number
   /** The log index of the leader's checkpoint that this node is installing, if any. */
@@ -180,7 +180,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     return this.#checkpointer
   }
 
-  /** Called once the node runs. Fetches the bodies that the checkpoint refers to and this disk lacks. */
+  /** Called once the node runs. Fetches the bodies that the checkpoint refers to but that are missing on disk. */
   start(): void {
     this.#checkpointer.start()
     this.#repairMissing().catch(this.#options.onFatal)
@@ -208,7 +208,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.client.onResponse(from, response)
   }
 
-  /** Called when an entry that the log held turns out to be damaged. */
+  /**
+   * Called when a stored log entry turns out to be damaged. Fetches the entry from a peer if a message still needs it.
+   */
   damaged(index: LogIndex): void {
     this.#options.logger.error('the body of a message is damaged: it is fetched from a peer', { index })
     if (!this.#isObsolete(index)) this.#repair.want(index)
@@ -299,8 +301,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Fetches an entry that a delivery needs and this node lacks. Calls `done(true)` when the read is worth repeating, or
-   * `done(false)` at once if the entry is no longer needed or there is no other node.
+   * Fetches an entry that a delivery needs but this node does not have. Calls `done(true)` when the read is worth
+   * repeating, or `done(false)` at once if the entry is no longer needed or there is no other node.
    */
   #recover(index: LogIndex, done: (isHeld: boolean) => void): void {
     if (this.#isObsolete(index)) return done(false)

@@ -7,7 +7,7 @@
  * (trap 28). Bounded: there is one pin for each peer, and SERVES_MAX queries of a peer are answered at a time. Further
  * queries are dropped, and the peer retries.
  *
- * An entry that is not applied here is never served: another leader's entry may still be committed in its place.
+ * An entry that is not applied here is never served: another leader's entry may still be committed at its index.
  */
 
 import type { Entry, LogIndex } from '../../raft/index.ts'
@@ -131,7 +131,7 @@ export class InstallSource {
     const { checkpoints, clock, references } = this.#options
     const held = this.#pins.get(from)
     const info = checkpoints.current
-    // A damaged checkpoint may have been replaced at its own index.
+    // Renew the peer's pin, unless the pinned checkpoint was damaged and a new one has replaced it at the same index.
     if (held?.info.mark.index === mark && (info?.mark.index !== mark || info === held.info)) {
       held.lastUseMs = clock.now()
       return held
@@ -166,7 +166,7 @@ export class InstallSource {
       // Read ahead only if the next index is wanted too, because the entries of old messages lie far apart on disk.
       const isRange = indexes[covered + 1] === indexes[covered]! + 1
       const read = await this.#read(indexes[covered]!, isRange ? FETCH_BYTES_MAX - bytes : 1)
-      // No entry from here on is held.
+      // This node has no entry from this index on, so the answer covers all remaining indexes of the query.
       if (read.length === 0) covered = indexes.length
       for (const entry of read) {
         while (covered < indexes.length && indexes[covered]! < entry.index) covered++

@@ -4,7 +4,7 @@
  * §7).
  *
  * The order of the steps matters. Bodies are stored and synced before the checkpoint becomes current, and only then is
- * the driver notified. From then on the answer to the leader, the match index and the right to campaign all mean that
+ * the driver notified. From then on the answer to the leader, the match index and the ability to campaign all mean that
  * everything is on this disk. A crash in between leaves the old checkpoint and log, or the new checkpoint, and then the
  * next start begins a new log after it. Bodies that were stored are not fetched again.
  *
@@ -51,7 +51,7 @@ export interface InstallerOptions extends CheckpointingBasics {
     installed(mark: SnapshotMark, restore: () => void): boolean
   }
   readonly read: () => StateReader
-  /** Peers that may have bodies that the leader lacks. */
+  /** The peers to ask for message bodies that the leader does not have. */
   readonly peers: () => readonly string[]
   /**
    * Finds the entries with stream messages that no member has. The install completes without these entries, and then
@@ -166,7 +166,8 @@ export class Installer {
       await entries.retain([])
       await writer.commit()
       checkpointer.adopt(staged.references)
-      // If the log has caught up by itself at the last moment, it is kept, and the checkpoint serves the next start.
+      // If normal replication has reached the checkpoint meanwhile, the node keeps its log and state. The checkpoint is
+      // then used only at the next start.
       if (!this.#options.driver.installed(mark, () => staged.restore(mark))) return
       this.#installed++
       logger.info('checkpoint installed', { from: from.id, index: mark.index, references: staged.references.size })
@@ -190,7 +191,7 @@ export class Installer {
     await this.#options.segments.stage(staged.references.segments ?? [], offer.mark.index)
     if (!(await this.#fetchBodies(install, staged.references))) return undefined
     if (!(await this.#fetchSegments(install, staged.references))) return undefined
-    // The log may have caught up by itself meanwhile.
+    // Normal replication may have reached the checkpoint during the transfer, which makes the install unnecessary.
     return this.#isStale(offer) ? undefined : staged
   }
 

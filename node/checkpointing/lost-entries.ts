@@ -1,7 +1,7 @@
 /**
  * Finds the entries with messages of streams that no member has. As for a page of a segment, every other member must have
- * answered that it lacks the entry too, and nothing stores the verdict. Readers, backups and installs then pass over the
- * entry, which might otherwise block them for good: the tail of a slow stream is never sealed.
+ * answered that it does not have the entry either. That verdict is not stored. Readers, backups and installs then pass
+ * over the entry, which might otherwise block them for good: the tail of a slow stream is never sealed.
  */
 import type { LogIndex, Membership } from '../../raft/index.ts'
 import { FETCH_INDEXES_MAX } from '../peers/fetch-codec.ts'
@@ -27,8 +27,8 @@ export function otherMembers(membership: Membership | undefined, own: string): s
 }
 
 /**
- * Asks the other members about the entries in `missing` (ascending), which a checkpoint refers to and this node lacks.
- * Returns those with messages of streams that every other member lacks too.
+ * Asks the other members about the entries in `missing` (ascending), which a checkpoint refers to but this node does
+ * not have. Returns the entries with messages of streams that are missing on every other member too.
  */
 export async function findLost(
   client: Pick<FetchClient, 'request'>,

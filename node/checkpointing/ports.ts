@@ -39,7 +39,7 @@ export interface SegmentKeeper {
    */
   stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void>
   /**
-   * Fetches the pages of these stream segments that this node lacks. Resolves with false if pages are still missing
+   * Fetches the missing pages of these stream segments from peers. Resolves with false if pages are still missing
    * that a member may yet send.
    */
   fetch(segments: readonly StreamSegment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
