@@ -35,9 +35,9 @@ export interface BackupState {
    * index.
    */
   readonly machine: Machine
-  /** Number of log entries that messages refer to, and that the backup lacks. */
+  /** The number of log entries that messages refer to, but that are missing from the backup. */
   readonly missingEntries: number
-  /** Number of segment pages that the state refers to, and that the backup lacks. */
+  /** The number of stream segment pages that the state refers to, but that are missing from the backup. */
   readonly missingPages: number
   /** Number of messages that the backup's segments mark as lost. */
   readonly lostMessages: number

@@ -74,7 +74,7 @@ export function readHead(head: Buffer): number | undefined {
     : undefined
 }
 
-/** Returns the head of a record, whose body is made up of these parts. */
+/** Encodes the head of the record with this number and type. `body` is the record's body, as a list of buffers. */
 export function encodeRecordHead(number: number, type: RecordType, body: readonly Uint8Array[]): Uint8Array {
   const head = Buffer.allocUnsafe(RECORD_HEAD_BYTES)
   head.writeUInt32LE(
@@ -87,7 +87,7 @@ export function encodeRecordHead(number: number, type: RecordType, body: readonl
   return head
 }
 
-/** `head` is the first part of the record. Returns whether the record is intact and has this number. */
+/** Whether the checksum in a record's head matches, which shows that the record is intact and has this number. */
 export function isIntact(number: number, head: Buffer, body: Uint8Array): boolean {
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }

@@ -57,15 +57,17 @@ export interface RestoreReport {
   readonly streams?: number
   /** The number of messages in these streams, including delayed ones. Absent if there are no streams. */
   readonly streamMessages?: number
-  /** Number of log entries that messages refer to, and that the backup lacks. Absent if it lacks none. */
+  /**
+   * The number of log entries that messages refer to, but that are missing from the backup. Absent if there are none.
+   */
   readonly missingEntries?: number
-  /** Number of pages of the segments of streams that the backup lacks. Absent if it lacks none. */
+  /** The number of stream segment pages that are missing from the backup. Absent if there are none. */
   readonly missingPages?: number
   /** Number of messages of streams that a single node had lost before it wrote them to a segment. Absent if there are none. */
   readonly lostMessages?: number
 }
 
-/** The initial state, which all members share. */
+/** The initial state of the new cluster, which all its members derive from the backup. */
 interface Beginning extends BackupState {
   readonly info: BackupInfo
   readonly clusterId: string
@@ -145,8 +147,8 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
   }
   const { machine } = state
   const index = machine.appliedIndex
-  // Release 0.2.0 restores the same file without some of these queues. Its members must not be mistaken for members of
-  // this cluster.
+  // Release 0.2.0 restores the same file without some of the non-durable queues. So these queues change the hash, and
+  // members that 0.2.0 has restored are not mistaken for members of this cluster.
   if (machine.queues.names().some((name) => !machine.queues.statsWithoutBindings(name)!.durable))
     hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -218,7 +220,8 @@ async function keepBodies(
     // The next entries are read while these are written.
     await writing
     writing = log.retain(batch)
-    // A failure is not lost: the next write, or the final wait, throws the error.
+    // Prevents an unhandled rejection. The error is thrown where the write is awaited: before the next write, or at the
+    // end.
     writing.catch(() => {})
     batch = []
     bytes = 0

@@ -67,7 +67,7 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
 
 /**
  * Yields the pages of all segments. The pages that the node's checkpoint covers are read from the segment files. Later
- * pages are rebuilt from the log, or read from the files if the log lacks their messages.
+ * pages are rebuilt from the log, or read from the files if their messages are missing from the log.
  */
 async function* pagesOf(
   options: StoppedNodeOptions,
@@ -92,7 +92,7 @@ async function* pagesOf(
     appliedIndex: () => machine.appliedIndex,
     readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
   }
-  // Another node may have the messages that this one lacks, so the backup must not mark them as lost.
+  // Another node may have the messages that are missing on this one, so the backup must not mark them as lost.
   for await (const range of sealPages(seals, { clock, entries, files: storage.streams, isAlone: () => false })) {
     if (range.bytes === undefined) yield* fromFile(range.name, range.page, range.page + range.count)
     else yield range
@@ -112,9 +112,11 @@ type ReplaySource = Pick<StoppedNodeOptions, 'group' | 'storage'>
 
 interface Replay {
   readonly machine: Machine
-  /** Undefined if the node knows no membership. */
+  /** The index, term and membership of the state after the replay. Undefined if the node knows no membership. */
   readonly mark: SnapshotMark | undefined
-  /** The segments of the checkpoint, and the seals after it. */
+  /**
+   * The stream segments that the node's checkpoint refers to. `seals` has the seals from the log after the checkpoint.
+   */
   readonly checkpointed: readonly StreamSegment[]
   readonly seals: readonly Seal[]
 }
