@@ -70,7 +70,7 @@ export class BodyReader {
     return this.#cache.get(index)
   }
 
-  /** See `EntrySource`. */
+  /** Whether the entry holds messages of streams and is lost on all members. */
   isLost(index: number): boolean {
     return this.#source.isLost?.(index) === true
   }
@@ -181,7 +181,10 @@ export class MessageReader {
   #view: DataView = new DataView(new ArrayBuffer(0))
   #frame: StoredFrame | undefined
 
-  /** Returns the error at `position` of an entry. Undefined if the entry has no such error. */
+  /**
+   * Returns the consumer's error that is stored at `position` of an entry, as part of a failed settlement. Undefined if
+   * the entry has no such error.
+   */
   readError(entry: Entry, position: number): HandlerError | undefined {
     const view = viewOf(entry.data)
     const frame = StoredFrame.find(entry.data, view, positionFrame(position))

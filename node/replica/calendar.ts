@@ -73,7 +73,7 @@ export class Calendar {
     return missed === 'last' || nowMs - lastMs <= MISSED_AFTER_MS ? lastMs : this.next(lastMs)
   }
 
-  /** The latest due time from `dueMs` to `nowMs`, by binary search. */
+  /** Returns the last due time between `dueMs` and `nowMs`. For a cron expression this is a binary search. */
   *#latest(dueMs: number, nowMs: number): Generator<undefined, number> {
     if (this.#cron === undefined) return nowMs - ((nowMs - dueMs) % this.#everyMs)
     let [foundMs, endMs] = [dueMs, nowMs]

@@ -93,7 +93,8 @@ export class CronTimes {
       const endMs = Math.min(nextMs, fromMs + DAY_MS)
       const changeMs = this.#changeIn(fromMs + 1, endMs)
       if (changeMs === undefined && nextMs === endMs) return nextMs
-      // Continue at the change of the offset, or if there was none, skip ahead to a day before the match.
+      // Continue the search where the UTC offset changes. If it does not change, skip ahead to a day before the next
+      // time that matches the expression.
       fromMs = changeMs === undefined ? Math.max(endMs, nextMs - DAY_MS) : changeMs - 1
     }
     return NEVER

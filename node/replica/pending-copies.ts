@@ -6,13 +6,17 @@ import type { LogIndex } from '../../raft/index.ts'
 
 export class PendingCopies {
   /**
-   * The size of the copies for each frame that waits to be proposed. Most frames cause no copies, and are not listed.
+   * For each frame that waits to be proposed, the bytes that streams need for their copies of its messages. Most frames
+   * cause no copies, and are not listed.
    */
   readonly #frames = new Map<Uint8Array, number>()
   readonly #entries: { readonly index: LogIndex; readonly bytes: number }[] = []
   #bytes = 0
 
-  /** Returns the size of the copies for all waiting frames, and for the proposed entries above `appliedIndex`. */
+  /**
+   * Returns the bytes that streams need for their copies of the messages in all waiting frames, and in the proposed
+   * entries above `appliedIndex`.
+   */
   bytesAbove(appliedIndex: LogIndex): number {
     while (this.#entries.length > 0 && this.#entries[0]!.index <= appliedIndex)
       this.#bytes -= this.#entries.shift()!.bytes
@@ -20,7 +24,7 @@ export class PendingCopies {
   }
 
   add(frame: Uint8Array, bytes: number): void {
-    // A frame that is sent again is applied only once.
+    // A frame that is already waiting is not counted again, because a resent frame is applied only once.
     if (bytes === 0 || this.#frames.has(frame)) return
     this.#frames.set(frame, bytes)
     this.#bytes += bytes

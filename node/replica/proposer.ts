@@ -62,7 +62,9 @@ export class Proposer implements FrameInbox {
   readonly #frames = new WaitingFrames()
   #copies = new PendingCopies()
   #scheduled = false
-  /** Set while this node leads and has applied its no-op. */
+  /**
+   * The base from which the leader computes machine time. Set while this node leads and has applied its no-op entry.
+   */
   #timeBase: TimeBase | undefined
   #machine: Pick<Machine, 'version'> | undefined
   #wallMs = 0
@@ -105,8 +107,8 @@ export class Proposer implements FrameInbox {
   }
 
   /**
-   * Takes a frame of this node's router or of another node's. The frame is dropped while this node does not lead or too
-   * many bytes wait; the router sends it again.
+   * Accepts a frame from the router of this node or of another node. The frame is dropped while this node does not lead
+   * or too many bytes wait; the router sends it again.
    */
   gather(frame: Uint8Array): void {
     if (!this.#isLeading || this.#frames.bytes + frame.length > WAITING_BYTES_MAX) return
@@ -118,7 +120,9 @@ export class Proposer implements FrameInbox {
     this.#schedule()
   }
 
-  /** Entries were committed, so the log may have capacity again. */
+  /**
+   * Schedules another attempt to propose the waiting frames. Called after a commit, which may free capacity in the log.
+   */
   retry(): void {
     if (!this.#frames.isEmpty) this.#schedule()
   }
@@ -196,7 +200,7 @@ export class Proposer implements FrameInbox {
 /**
  * Returns the frame to propose while disk space is short. Only publishes are rejected, since they consume space.
  * Settles, detaches and deletes free space. Other control commands are small, and the machine's limits bound what they
- * create. A settle only loses the values of its jobs.
+ * create. A settle frame is proposed without the values that its jobs have reported.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)

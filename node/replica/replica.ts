@@ -93,7 +93,7 @@ export class Replica implements StateMachine {
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   #registered = false
-  /** The boot id is being raised. */
+  /** Whether a higher boot id is being stored, because the cluster has rejected the current one. */
   #isRaisingBootId = false
   #membership: Membership | undefined
   #membershipIndex: LogIndex = 0
@@ -186,7 +186,7 @@ export class Replica implements StateMachine {
       clock,
       random,
       generateClusterId,
-      // All members take part in the founding election, so this node has links to them.
+      // All members take part in the first election, so this node knows their machine versions from its handshakes.
       bootstrapMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
       tickMs: config.tickMs,
       tuning: {
@@ -402,11 +402,11 @@ export class Replica implements StateMachine {
     if (effect.type === 'consumerGroupChanged') this.coordinator.wake(effect.group)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
-    // Only the leader logs these, to avoid duplicates.
+    // Only the leader logs frequent failures and expired keys, so that each is logged once in the cluster.
     if (this.#role.role !== 'leader') return
     if (effect.type === 'failsOften') this.#logFailures(effect.queue, effect.failures)
-    // Expiries are logged only by an established leader. Before that it applies the entries of previous terms,
-    // including those that it replays after a start.
+    // Expired keys are logged only once the leader has applied the first entry of its term. Before that it applies the
+    // entries of previous terms, including those that it replays after a start.
     if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
   }
 
@@ -421,8 +421,8 @@ export class Replica implements StateMachine {
     if (node !== boot.node || bootId !== boot.bootId) return
     const newest = [...this.machine.sessions.boots()].find((each) => each.node === node)
     if (!this.#registered && newest !== undefined) {
-      // The data directory was emptied, and the clock is earlier than at a previous start. The rejection may arrive
-      // twice, since this node resends its command.
+      // The cluster knows a higher boot id of this node: the data directory was emptied, and the clock is earlier than
+      // at a previous start. The boot id is raised only once, although the rejection may arrive twice after a resend.
       if (this.#isRaisingBootId) return
       this.#isRaisingBootId = true
       raiseBootId(newest.bootId).then(() => {

@@ -5,7 +5,7 @@
  */
 
 const CHECKS_MAX = 16
-/** The first wait is one check longer for each multiple of this size. */
+/** The first resend is delayed by one more periodic check for each multiple of this many bytes that it would send. */
 const BYTES_PER_CHECK = 4 * 1024 * 1024
 
 export class ResendBackoff {

@@ -36,7 +36,7 @@ export interface RouterOptions {
 
 interface PendingFrame {
   readonly frame: Uint8Array
-  /** Last sequence in the frame. */
+  /** The last sequence number in the frame. */
   readonly last: number
 }
 
@@ -44,14 +44,14 @@ interface PendingFrame {
 interface SessionFrames {
   readonly epoch: number
   readonly sequenced: PendingFrame[]
-  /** How many of the sequenced frames have been sent. The others wait for the window. */
+  /** How many of the pending publish and control frames have been sent. The others wait for the send window. */
   sent: number
   readonly window: SendWindow
   /** Settle frames by tag, in the order in which they were sent. */
   readonly settles: Map<number, Uint8Array>
   /**
-   * Gaps up to this sequence were already handled by a resend. The machine reports the same gap again for every frame
-   * that follows a lost one.
+   * The sequence number that the machine expected at the last gap, for which the frames were already resent. The
+   * machine reports the same gap again for every frame that follows a lost one, and those reports are ignored.
    */
   resentFrom: number
   readonly sequencedBackoff: ResendBackoff
@@ -66,7 +66,10 @@ interface PendingCommand {
 export class Router implements FrameSender {
   readonly #options: RouterOptions
   readonly #sessions = new Map<number, SessionFrames>()
-  /** Node commands. The key names the effect that ends the wait: `nonce N`, `detach SESSION EPOCH`, `started`. */
+  /**
+   * The commands of this node that are not applied yet. Each key names the effect that completes its command: `nonce
+   * N`, `detach SESSION EPOCH` or `started`.
+   */
   readonly #commands = new Map<string, PendingCommand>()
   #leader: string | undefined
   #bytes = 0
@@ -277,8 +280,8 @@ export class Router implements FrameSender {
   }
 
   /**
-   * Sends a pending frame. While the window is limited, the frame is stamped with the client's latest `seen`, so that
-   * the machine can drop old outcomes and has capacity for the frame's own.
+   * Sends a pending frame. While the send window is limited, the frame is stamped with the sequence number up to which
+   * the client has seen its outcomes. The machine can then drop those outcomes, and has room for the frame's own.
    */
   #sendSequenced({ epoch, sequenced, window }: SessionFrames, position: number): void {
     const { frame } = sequenced[position]!

@@ -11,7 +11,7 @@ import { limits, outcomeFlow } from '../../wire/limits.ts'
 export class SendWindow {
   #applied = 0
   #seen = 0
-  /** The sequences above `seen` whose outcomes the machine keeps, ascending. */
+  /** The sequence numbers whose outcomes the machine keeps because the client has not seen them yet, ascending. */
   #kept: number[] = []
   #limitedUntil = 0
 

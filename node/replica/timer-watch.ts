@@ -25,7 +25,10 @@ export class TimerWatch {
     this.#onDue = onDue
   }
 
-  /** `dueMs` is the time of the machine's earliest timer. Called after every apply, so it must be cheap. */
+  /**
+   * Makes sure that the callback runs by `dueMs`, the time of the machine's earliest timer. Undefined cancels the wait.
+   * Called after every apply, so it must be cheap.
+   */
   watch(dueMs: number | undefined): void {
     if (dueMs === this.#dueMs) return
     if (dueMs === undefined) return this.stop()
