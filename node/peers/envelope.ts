@@ -73,7 +73,8 @@ export class EnvelopeWriter {
   take(): ByteParts {
     const parts: Uint8Array[] = []
     for (const { head, payload } of this.#envelopes) {
-      // The header comes from Node's pool, which is faster than new memory. Each of its bytes is written below.
+      // The header comes from Node's buffer pool, which is faster than allocating. That memory is not zeroed, so each
+      // byte of the header is written below.
       const at = parts.length === 0 ? 1 : 0
       const header = Buffer.allocUnsafe(at + ENVELOPE_HEADER_BYTES)
       header[0] = PEER_VERSION

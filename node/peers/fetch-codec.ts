@@ -38,9 +38,9 @@ export interface PagesQuery {
 
 export type FetchQuery =
   | PagesQuery
-  /** How many segments lack pages that the peer has yet to get from another member. Since machine version 5. */
+  /** Asks in how many stream segments the peer still has to fetch missing pages. Since machine version 5. */
   | { readonly what: 'incomplete' }
-  /** Which of these committed entries the peer has lost too. In ascending order. Since machine version 5. */
+  /** Asks which of these committed entries, in ascending order, the peer has lost too. Since machine version 5. */
   | { readonly what: 'lacks'; readonly indexes: readonly LogIndex[] }
   /** Requests chunk `n` of the checkpoint that was made at log index `mark`. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }

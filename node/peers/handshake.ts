@@ -190,8 +190,8 @@ function proof(
 }
 
 /**
- * The identity in its wire form: MessagePack has a nil, but no undefined. Earlier versions ignore the fields that are
- * not part of the proof.
+ * Returns this node's identity as a handshake frame carries it. An unknown cluster id becomes null, since MessagePack
+ * has no undefined. Earlier releases ignore the fields that the HMAC does not cover.
  */
 function toWire({ knownBootOf }: HandshakeOptions, self: PeerIdentity, receiver: string): object {
   const knownBoot = knownBootOf?.(receiver)

@@ -48,8 +48,8 @@ export class Link {
     if (this.#writer.bytes >= MESSAGE_BYTES_TARGET) this.#flush()
     else if (!this.#scheduled) {
       this.#scheduled = true
-      // This runs after the synchronous work of this event-loop turn (a driver's flush, an apply), and before the next
-      // event.
+      // The flush runs after the synchronous work of this event-loop turn, such as Raft's sending and applying, and
+      // before the next event.
       queueFlush(() => {
         this.#scheduled = false
         this.#flush()

@@ -32,7 +32,7 @@ export class Listener {
     }
     socket.receive = (frame) => {
       const { peer, reply } = acceptance.accept(frame)
-      // The mesh refuses nodes that have no URL here.
+      // A node without a configured URL needs no certificate check, because the mesh refuses it anyway.
       const url = peers.get(peer.node)
       if (url !== undefined) socket.checkCertificate?.(url)
       cancelTimer()

@@ -146,7 +146,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /** Takes a socket on which another node has dialed this one. Only after `start`. */
+  /** Starts the handshake on a socket on which another node has dialed this one. Call it only after `start`. */
   accept(socket: PeerSocket): void {
     this.#listener.accept(socket)
   }
@@ -290,7 +290,8 @@ export class Mesh implements Transport {
       link.close()
       return
     }
-    // A handshake may complete after the process has closed its other links. Replies sent on this link would be lost.
+    // Close a new link to a peer that is shutting down and has already closed its other links. Replies sent on this
+    // link would be lost.
     if (peer.stopping !== undefined && isSameProcess(peer.stopping, link.peer) && !this.connected(peer.id)) {
       if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
       return link.close()
@@ -366,7 +367,7 @@ export class Mesh implements Transport {
   }
 
   #adopt(peer: Peer, link: Link, direction: Direction): void {
-    // An older link of the same process may be half-open.
+    // Close any previous link in this direction, since it may be half-open.
     peer[direction]?.close()
     peer[direction] = link
     link.onClose((why) => {
@@ -400,7 +401,8 @@ export class Mesh implements Transport {
   }
 
   #refused(id: string): void {
-    // A link that is still open contradicts the refusal: the process may just have closed its listener.
+    // A refused connection does not prove that the peer is down while a link to it is still open: the process may only
+    // have closed its listener.
     const peer = this.#peers.get(id)!
     if (this.connected(id) || peer.down) return
     peer.down = true

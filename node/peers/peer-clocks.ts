@@ -69,6 +69,6 @@ export class PeerClocks {
 export function clockWarning(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) <= TOLERANCE_MS) return undefined
   const direction = aheadMs > 0 ? 'ahead of' : 'behind'
-  // In whole seconds, so that the text stays the same as long as the difference does.
+  // The skew is rounded to seconds, so that small variations between measurements do not change the warning.
   return `this machine's clock is ${Math.round(Math.abs(aheadMs) / 1_000)} s ${direction} those of the other members`
 }

@@ -12,7 +12,7 @@ import { PEER_MESSAGE_BYTES_MAX } from './link.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 
-/** Error codes for an address family that this host lacks. No connection was attempted then. */
+/** Error codes for an address family that this host does not support. No connection was attempted then. */
 const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 /**
@@ -37,7 +37,7 @@ export interface PeerTls {
 
 /** Optional dependencies of a peer socket. */
 export interface PeerSocketOptions {
-  /** Compares the clock of this machine with those of the peers. */
+  /** Compares the clock of this host with those of the peers. */
   readonly clocks?: PeerClocks | undefined
   /**
    * The TLS settings between members. Without them, a member's URL decides whether it is dialed with TLS, and no member

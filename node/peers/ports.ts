@@ -27,7 +27,7 @@ export interface MeshNode {
 
 /** Receives the log frames that other nodes forward to the leader. `Proposer` implements it. */
 export interface FrameInbox {
-  /** Takes a log frame that another node sends to the leader. */
+  /** Accepts a log frame that another node has forwarded to the leader. */
   gather(frame: Uint8Array): void
 }
 

@@ -115,7 +115,8 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
   const index = (i: number) => integer(view.getFloat64(8 * i, true))
   const { from, fromIncarnation, to } = ends
   const addressing = { from, fromIncarnation, to, toIncarnation }
-  // Every publish causes the first two kinds. They are built field by field, since a spread is several times slower.
+  // Every publish causes append requests and responses. So these are built field by field, since an object spread is
+  // several times slower.
   switch (envelope.kind) {
     case EnvelopeKind.appendRequest:
       return {

@@ -66,7 +66,9 @@ export type PeerNote =
     }
   /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
-  /** Acknowledges `parting`, after all messages that were sent before. */
+  /**
+   * Acknowledges a peer's shutdown note (`parting`). It arrives after all messages that were sent to that peer before.
+   */
   | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
   /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */
   | { readonly type: 'disk'; readonly isFull: boolean }
@@ -108,7 +110,7 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
       !!r.unseen,
       !!r.checked,
       r.epoch ?? 0,
-      // A node that does not know this column ignores it.
+      // The details of the handler's error are an optional last field, which older releases ignore.
       ...(r.thrown === undefined ? [] : [r.thrown]),
     ]),
   )
