@@ -23,7 +23,7 @@ export interface DiagnosticsOptions {
   readonly directoriesOf: (member: string) => readonly PeerDirectory[]
   /** The newest membership in the log, which decides elections. Without a leader it may never be applied. */
   readonly newestMembership: () => Membership | undefined
-  /** How far this machine's clock is ahead of the others', milliseconds. */
+  /** How far this host's clock is ahead of the clocks of the other members, milliseconds. */
   readonly clockAheadMs: () => number | undefined
 }
 

@@ -116,7 +116,7 @@ export class MemberReplacer implements MemberRegister {
 
   onReplaced({ index, by }: Replacement): void {
     const { applied, onFatal, own } = this.#options
-    // The notice may come from a former leader, whose membership is older than this node's.
+    // The notice may come from a previous leader, whose membership is older than this node's.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))
@@ -199,8 +199,8 @@ export class MemberReplacer implements MemberRegister {
     const { membership, membershipIndex: index } = applied
     const { role, established, membership: inForce } = driver.status()
     if (role !== 'leader' || !established || membership === undefined || inForce === undefined) return undefined
-    // Both memberships must agree: the active one may be uncommitted and get rolled back, and the committed one may be
-    // about to change.
+    // Both the applied membership and the newest one in the log must show the replacement: the newest may be
+    // uncommitted and get rolled back, and the applied one may be about to change.
     const successor = successorOf(peer, membership)
     if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
     const { bootId, incarnation, node, place } = peer

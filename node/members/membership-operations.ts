@@ -5,7 +5,7 @@
  * Some rejections are temporary: another change is in progress, or the learner has not caught up. The leader retries
  * until the deadline.
  *
- * No member is removed while another one lacks pages of a stream, since it may have the only copy.
+ * No member is removed while another one is missing pages of a stream, since the removed member may have the only copy.
  *
  * A node to which the leader has no link is not added: such a member would block nothing, but would be useless.
  */
@@ -23,7 +23,7 @@ export type MembershipOperation =
   /** Adds a learner. With `promote` it becomes a voter as soon as it has caught up. */
   | { readonly what: 'add'; readonly id: string; readonly promote: boolean; readonly timeoutMs: number }
   | { readonly what: 'promote'; readonly id: string; readonly timeoutMs: number }
-  /** With `acceptLoss`, the member is removed even while another one lacks pages of a stream. */
+  /** Removes a member. With `acceptLoss`, it is removed even while another member is missing pages of a stream. */
   | { readonly what: 'remove'; readonly id: string; readonly acceptLoss?: boolean; readonly timeoutMs: number }
   /** Upgrades to the newest machine version that all members support, without the usual wait of an hour. */
   | { readonly what: 'upgrade'; readonly timeoutMs: number }
@@ -56,7 +56,7 @@ export interface MembershipOperationsOptions {
   /** Returns the identity that the node `id` sent in its handshake, or undefined if no link to it is open. */
   readonly peer: (id: string) => PeerIdentity | undefined
   readonly upgrade: Pick<MachineUpgrade, 'status'>
-  /** Resolves with the number of stream segments in which the member `id` lacks pages that it has yet to fetch. */
+  /** Resolves with the number of stream segments with missing pages that the member `id` has yet to fetch. */
   readonly incompleteOn: (id: string) => Promise<number>
 }
 
@@ -124,7 +124,8 @@ export class MembershipOperations {
       )
     }
     const { version } = this.#options.upgrade.status()
-    // The link may predate this machine version: a new handshake would be rejected.
+    // The node's release must support the active machine version. A handshake checks that too, but the link may have
+    // been opened before the cluster was upgraded.
     if ((directory.machine?.known ?? FIRST_MACHINE_VERSION) < version) {
       throw new MeshError('Precondition', `'${id}' needs a newer release, which knows machine version ${version}`)
     }
@@ -142,8 +143,8 @@ export class MembershipOperations {
   }
 
   /**
-   * Throws if another member lacks pages of stream segments, because the member `id`, which is to be removed, may have
-   * the only copy. Pages that all members are known to lack do not count, since a removal cannot make that worse.
+   * Throws if another member is missing pages of stream segments, because the member `id`, which is to be removed, may
+   * have the only copy. Pages that are lost on all members do not count, since a removal cannot make that worse.
    */
   async #requirePagesWithout(id: string): Promise<void> {
     const { applied, incompleteOn } = this.#options
@@ -201,7 +202,8 @@ export class MembershipOperations {
   async #upgrade(deadlineMs: number): Promise<void> {
     const { version, known } = this.#options.upgrade.status()
     if (known <= version) return
-    // While another change is in progress, a member may be rolled back to a release without the new version.
+    // The members' versions are checked before each attempt: while the upgrade waits for another membership change, a
+    // member may be rolled back to a release without the new version.
     const check = () => {
       const { waitsFor } = this.#options.upgrade.status()
       if (waitsFor.length === 0) return
