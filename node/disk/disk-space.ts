@@ -22,8 +22,9 @@ const NEAR_POLL_MS = 100
 const NEAR = 4
 
 /**
- * Most disk space that one written byte may consume. The next segment is zero-filled at twice the log's write rate,
- * small batches do not fill their sectors, the store has a log and tables, and other nodes may share the disk.
+ * The most disk space that one written byte may consume, bytes. It is so high because the next log segment is
+ * zero-filled at twice the log's write rate, small batches do not fill their sectors, the key-value store writes both a
+ * log and tables, and other nodes may share the disk.
  */
 const COST_MAX = 8
 /**
