@@ -200,7 +200,8 @@ function sectionOf(view: DataView, at: number, kind: number): Section {
 
 /** Whether a frame with a complete header is a transaction or a pipeline without messages, which needs no disk space. */
 export function onlyAcknowledges(view: DataView, at: number): boolean {
-  return logHeader.count(view, at) === 1 && logHeader.tableBytes(view, at) === ATOMIC_BIT + EMPTY_TOPIC_BYTES
+  if (logHeader.count(view, at) !== 1 || logHeader.tableBytes(view, at) !== ATOMIC_BIT + EMPTY_TOPIC_BYTES) return false
+  return publishHeader.topicsAt(view, at) <= view.byteLength && publishHeader.attributeBits(view, at) === 0
 }
 
 /**

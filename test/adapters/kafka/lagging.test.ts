@@ -9,6 +9,7 @@ import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { addTokenUser } from '../../support/token-user.ts'
 import { KAFKA, wireClientOf } from './cluster.ts'
 import { TestMember } from './group-member.ts'
 
@@ -30,7 +31,8 @@ const queries = {
   produce: async (client: WireClient) => (await client.produce('new', ['a'])).errorCode,
 }
 
-it('A node that is cut off tells its clients to try again, and has the right answers afterwards', async () => {
+/** Starts a cluster in which `stall` keeps everything from reaching one follower, until `links.heal`. */
+async function startCluster() {
   const options = { ...KAFKA, leaderlessCloseMs: HOUR_MS, nodeGraceMs: HOUR_MS, sessionLeaseMs: HOUR_MS }
   const mesh = closeAfterTest(await TestMesh.prepare(options))
   const plans = mesh.ids.flatMap((from) => mesh.ids.filter((to) => to !== from).map((to) => ({ from, to })))
@@ -54,6 +56,14 @@ it('A node that is cut off tells its clients to try again, and has the right ans
   await mesh.ready()
   const leader = await mesh.leader()
   const lagging = mesh.ids.find((id) => id !== leader)!
+  const stall = () => {
+    for (const id of mesh.ids) if (id !== lagging) links.impair(id, lagging, { type: 'stall' })
+  }
+  return { mesh, links, leader, lagging, stall }
+}
+
+it('A node that is cut off tells its clients to try again, and has the right answers afterwards', async () => {
+  const { mesh, links, leader, lagging, stall } = await startCluster()
   const writer = await wireClientOf(mesh, leader)
   await writer.createTopic('old')
   const readers = await Promise.all(
@@ -63,7 +73,7 @@ it('A node that is cut off tells its clients to try again, and has the right ans
   const answers = async () =>
     Object.fromEntries(await Promise.all(readers.map(async ({ name, query, client }) => [name, await query(client)])))
 
-  for (const id of mesh.ids) if (id !== lagging) links.impair(id, lagging, { type: 'stall' })
+  stall()
   await writer.createTopic('new')
   await writer.produce('old', ['a', 'b'])
   await new TestMember(writer, 'g').commit('old', [1])
@@ -78,4 +88,36 @@ it('A node that is cut off tells its clients to try again, and has the right ans
   for (const reader of readers) reader.client = await wireClientOf(mesh, lagging)
   const right = { end: 'offset 2', committed: ['old 0 1'], metadata: 0, fetchNew: 0, fetchAhead: 0, produce: 0 }
   expect(await answers()).toEqual(right)
+})
+
+it('A user who loses a permission while the node catches up is denied, and is not told that there is nothing', async () => {
+  const { mesh, links, leader, lagging, stall } = await startCluster()
+  const root = await addTokenUser(await mesh.client(leader), 'root', { rights: { admin: true } })
+  const operator = await mesh.client(leader, root)
+  const ann = await addTokenUser(operator, 'ann', { rights: { queues: ['old', 'new', 'g'] } })
+  const loggedIn = async (node: string) => {
+    const client = await wireClientOf(mesh, node)
+    await client.logIn('ann', ann.token)
+    return client
+  }
+  const writer = await loggedIn(leader)
+  for (const topic of ['old', 'new']) await writer.createTopic(topic)
+  await new TestMember(writer, 'g').commit('old', [1])
+  const calls = [
+    queries.committed,
+    async (client: WireClient) => (await new TestMember(client, 'g').describe()).errorCode,
+    async (client: WireClient) => (await client.call('DeleteGroups', { groupsNames: ['g'] })).results[0]!.errorCode,
+    async (client: WireClient) => (await client.call('OffsetDelete', { groupId: 'g', topics: [] })).errorCode,
+    queries.metadata,
+  ]
+  await mesh.client(lagging, ann)
+  const clients = await Promise.all(calls.map(() => loggedIn(lagging)))
+
+  stall()
+  await operator.admin.setUser('ann', { rights: { queues: ['old'] } })
+  const answers = Promise.all(calls.map((call, i) => call(clients[i]!)))
+  // This round trip lets the requests reach the lagging node first.
+  await operator.admin.users()
+  links.heal()
+  expect(await answers).toEqual([...Array(4).fill(Code.groupAuthorizationFailed), Code.topicAuthorizationFailed])
 })

@@ -5,7 +5,7 @@ import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
 import type { Handler } from '../request-context.ts'
 import { bitsOf, Operation } from '../topics/metadata.ts'
-import { codeOf, groupErrors, groupNameOf, permittedGroup, send } from './commands.ts'
+import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
 import { metadataOf } from './members.ts'
 
 const stateNames: Readonly<Record<ConsumerGroupState, string>> = {
@@ -37,9 +37,7 @@ export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
 export const describeGroups: Handler<'DescribeGroups'> = async (request, context) => {
   const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined
   const describe = async (groupId: string) => {
-    const name = groupNameOf(groupId) && permittedGroup(context, groupId)
-    await context.catchUp()
-    const group = name === undefined ? undefined : context.view.consumerGroup(name)
+    const group = groupNameOf(groupId) === undefined ? undefined : await currentGroup(context, groupId)
     return { ...(group === undefined ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
   }
   const described = [...new Set(request.groups)].map(async (groupId) => {
@@ -51,13 +49,10 @@ export const describeGroups: Handler<'DescribeGroups'> = async (request, context
 export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, context) => {
   const errors = { ...groupErrors, NotFound: Code.groupIdNotFound, Precondition: Code.nonEmptyGroup }
   const remove = async (groupId: string) => {
-    const group = permittedGroup(context, groupId, Code.groupIdNotFound)
     // Send a command only for a group that exists. This bounds the number of commands that one request can cause.
-    await context.catchUp()
-    if (context.view.consumerGroup(group) === undefined) {
-      throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
-    }
-    await send(context, { type: 'deleteConsumerGroup', group })
+    const group = await currentGroup(context, groupId, Code.groupIdNotFound)
+    if (group === undefined) throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
+    await send(context, { type: 'deleteConsumerGroup', group: group.name })
   }
   const results = [...new Set(groupsNames)].map(async (groupId) => {
     return { groupId, errorCode: await codeOf(() => audited(context, groupId, remove(groupId)), errors) }

@@ -3,7 +3,7 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
+import type { KafkaGroupView, MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
@@ -40,6 +40,20 @@ export function permittedGroup(context: RequestContext, id: string, invalid: Cod
   if (context.view.allows('consumerGroup', name)) return name
   auditRejection(context, name, 'Forbidden')
   throw new KafkaError(Code.groupAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
+}
+
+/**
+ * Returns the group with all confirmed changes, or undefined if there is none. Throws like `permittedGroup`. The
+ * permission is checked again after the wait, since the view would hide the group from a user who has lost it meanwhile.
+ */
+export async function currentGroup(
+  context: RequestContext,
+  id: string,
+  invalid?: Code,
+): Promise<KafkaGroupView | undefined> {
+  permittedGroup(context, id, invalid)
+  await context.catchUp()
+  return context.view.consumerGroup(permittedGroup(context, id, invalid))
 }
 
 /** Returns the group and member that a request names. Throws like `permittedGroup`. */

@@ -7,7 +7,7 @@ import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, streamNameOf, topicOf } from '../topics/names.ts'
-import { codeOf, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
+import { codeOf, currentGroup, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
 
 /** The first versions of OffsetFetch with an error code for the whole group, and with several groups in one request. */
 const GROUP_ERROR_FROM = 2
@@ -78,15 +78,13 @@ export async function commit(
 export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   const fetch = ({ groupId, topics }: Pick<Request<'OffsetFetch'>, 'groupId' | 'topics'>) =>
     attempt(async () => {
-      const name = groupNameOf(groupId) && permittedGroup(context, groupId)
+      const name = groupNameOf(groupId)
       // A replica that lags could return an old offset or none, and the client would reread or skip records.
-      await context.catchUp()
+      const group = name === undefined ? undefined : await currentGroup(context, groupId)
       const { view } = context
       const isUnstable = (stream: string, partition: number) =>
         request.requireStable && name !== undefined && view.isCommitting(name, stream, partition) === true
-      return {
-        topics: committedOf(context, name === undefined ? undefined : view.consumerGroup(name), topics, isUnstable),
-      }
+      return { topics: committedOf(context, group, topics, isUnstable) }
     }, groupErrors)
   if (context.version >= GROUPS_FROM) {
     const requested = [...new Map(request.groups.map((each) => [each.groupId, each])).values()]
@@ -110,7 +108,7 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       const name = permittedGroup(context, request.groupId)
       await context.catchUp()
       const found = await findAll(context, request.topics)
-      const group = context.view.consumerGroup(name)
+      const group = await currentGroup(context, request.groupId)
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')
         throw new KafkaError(Code.groupIdNotFound, 'there is no such group')

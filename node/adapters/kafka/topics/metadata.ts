@@ -6,7 +6,7 @@ import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
-import { permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
+import { checkVisible, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
 /** The operations of Kafka's ACLs, with their bit positions in `authorizedOperations`. */
 export const Operation = {
@@ -111,6 +111,8 @@ async function streamNamed(
   await context.catchUp().catch((error: unknown) => {
     if (view.streamMetadata(name) === undefined) throw error
   })
+  // The user may have lost the permission meanwhile.
+  checkVisible(context, name)
   if (create !== undefined && view.streamMetadata(name) === undefined) {
     await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
