@@ -102,9 +102,9 @@ export function ackOf(identity: SessionIdentity, sequence: number, result: Resul
   if (result === undefined) return { id: identity.messageId(sequence) }
   const { partition, offset, index, position } = result
   if (offset !== undefined) return { id: identity.messageId(sequence), partition, offset } as PubAck
-  const place = index !== undefined && { index, position }
-  if (result.session === undefined) return { id: identity.messageId(sequence), ...place }
-  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true, ...place }
+  const location = index !== undefined && { index, position }
+  if (result.session === undefined) return { id: identity.messageId(sequence), ...location }
+  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true, ...location }
 }
 
 /** The common part of commands, transactions and batches. Each of them is sent in a frame of its own. */

@@ -78,7 +78,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   readonly #onDecided: TransactionContent['decided']
   readonly #ids: (string | undefined)[]
   /** The log index and position of the transaction's first message, if the cluster reports them (`PositionAck`). */
-  #place: Result | undefined
+  #location: Result | undefined
   #isDecided = false
 
   constructor(identity: SessionIdentity, content: TransactionContent, charge: number, deadlineMs: number) {
@@ -98,11 +98,11 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   /** Records that the message at this index was applied, and with it the whole transaction. */
   applied(index: number, sequence: number, result: Result | undefined): void {
     this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
-    if (result?.index !== undefined) this.#place = { index: result.index, position: result.position! }
+    if (result?.index !== undefined) this.#location = { index: result.index, position: result.position! }
     // The cluster reports duplicates before the other messages, so the transaction resolves only once all have an id.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
-    this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#place })
+    this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#location })
   }
 
   /** Called when the cluster has rejected the transaction, or has lost the session. */

@@ -62,3 +62,17 @@ it('The key that an empty routing key makes in a store can be read and deleted',
   await store.delete('', { ifRevision: (await store.get(''))!.revision })
   expect(await store.keys()).toEqual([])
 })
+
+it("A consumer of a store begins at 'first' with the current values, since it would not see deletions", async () => {
+  const [channel, store] = [await openChannel(), (await sdk()).store(newName())]
+  await store.declare()
+  await Promise.all([store.set('a', 'old'), store.set('a', 'new'), store.set('b', 'deleted')])
+  await store.delete('b')
+  await channel.prefetch(10)
+  const got: string[] = []
+  const options = { arguments: { 'x-stream-offset': 'first' } }
+  await channel.consume(store.name, (message) => got.push(`${message!.content}`), options)
+  await store.set('a', 'later')
+  await eventually(() => got.at(-1)?.includes('later'))
+  expect(got).toEqual(['new', 'later'])
+})

@@ -47,6 +47,11 @@ export class StreamReader {
   #identity = ''
   /** The next offset of each partition. */
   #offsets: readonly number[] = []
+  /**
+   * In a store or a compacted stream that is read from its start: the offset of each partition below which only the
+   * current values are delivered. AMQP has no keys or tombstones, so a consumer could not tell which values are stale.
+   */
+  #snapshotAt: readonly number[] = []
   #pageBytes = 0
 
   constructor(view: SessionView, idPrefix: string, name: string, what: string) {
@@ -79,6 +84,8 @@ export class StreamReader {
     )
     this.#identity = info.identity
     this.#offsets = this.#offsetsOf(start, info)
+    const isCompacted = info.maxBytes !== undefined || info.isCompacted === true
+    if (start === 'first' && isCompacted) this.#snapshotAt = info.partitions.map((each) => endsOf(each).stable)
     for (;;) {
       const page = await this.#page(0)
       if (page.gap === undefined) return this.#take(page)
@@ -113,7 +120,8 @@ export class StreamReader {
   }
 
   #page(waitMs: number): Promise<CursorPage> {
-    return this.#view.readStream(this.name, { identity: this.#identity, offsets: this.#offsets, waitMs })
+    const cursor = { identity: this.#identity, offsets: this.#offsets, snapshotAt: this.#snapshotAt, waitMs }
+    return this.#view.readStream(this.name, cursor)
   }
 
   /** Returns the messages of a page, and advances the offsets past the page. */
