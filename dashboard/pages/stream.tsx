@@ -116,21 +116,23 @@ function Partitions({ route, stream: { partitions }, hasLinks }: StreamProps & {
   return (
     <>
       <Table columns={columns}>
-        {[...partitions.entries()].slice(offset, offset + limit).map(([partition, { first, next, bytes: size }]) => (
-          <tr key={partition}>
-            <td>
-              {hasLinks ? (
-                <a href={linkTo(route.page, route.name, { partition, offset })}>Partition {partition}</a>
-              ) : (
-                `Partition ${partition}`
-              )}
-            </td>
-            <td class="number">{count(first)}</td>
-            <td class="number">{count(next)}</td>
-            <td class="number minor">{count(next - first)}</td>
-            <td class="number">{bytes(size)}</td>
-          </tr>
-        ))}
+        {[...partitions.entries()]
+          .slice(offset, offset + limit)
+          .map(([partition, { first, next, bytes: size, count: messages }]) => (
+            <tr key={partition}>
+              <td>
+                {hasLinks ? (
+                  <a href={linkTo(route.page, route.name, { partition, offset })}>Partition {partition}</a>
+                ) : (
+                  `Partition ${partition}`
+                )}
+              </td>
+              <td class="number">{count(first)}</td>
+              <td class="number">{count(next)}</td>
+              <td class="number minor">{count(messages ?? next - first)}</td>
+              <td class="number">{bytes(size)}</td>
+            </tr>
+          ))}
       </Table>
       <Pager route={route} offset={offset} total={partitions.length} />
     </>

@@ -69,8 +69,9 @@ export interface PartitionStats {
   /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
   readonly bytes: number
   /**
-   * The number of messages, present only if the offsets have gaps. With the retention `'latest'` it is the number of
-   * keys that have a message. Otherwise it is present if single messages were deleted.
+   * The number of messages that can be read, present only if it differs from the number of offsets: after single
+   * messages were deleted, or with Kafka transactions. With the retention `'latest'` it is the number of keys that have
+   * a message.
    */
   readonly count?: number
 }

@@ -86,6 +86,20 @@ describe.each(['the tail', 'segments'])('in %s', (place) => {
     expect(wordsIn(await redis.xreadgroup('GROUP', 'g', 'c', 'STREAMS', topic, '>'))).toEqual(['open', 'confirmed'])
   })
 
+  it('the SDK, AMQP and Redis count the messages that can be read', async () => {
+    const { topic, stream, producer } = await setUp(place)
+    const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`))
+    const channel = await connection.createChannel()
+    const counts = async () => [
+      (await stream.stats()).messages,
+      (await channel.checkQueue(topic)).messageCount,
+      await redisAt(mesh()).xlen(topic),
+    ]
+    expect(await counts()).toEqual([1, 1, 1])
+    await producer.end(true)
+    expect(await counts()).toEqual([3, 3, 3])
+  })
+
   it('the groups of all protocols have the same lag', async () => {
     const { kafka, sdk, topic, stream, producer } = await setUp(place)
     const [redis, member] = [redisAt(mesh()), new TestMember(kafka, `kafka-${topic}`)]

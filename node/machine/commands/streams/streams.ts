@@ -4,13 +4,13 @@ import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { type ProtocolDefaults, RETENTION_LIMITS, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { type AmqpDeclaration, queueSettingProblem } from '../../../../wire/model/queue-settings.ts'
-import { messageCount, notAStoreText, type RetentionLimits, retentionProblem } from '../../../../wire/model/stream.ts'
+import { notAStoreText, type RetentionLimits, retentionProblem } from '../../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../../delivery/dedup.ts'
 import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deleteQueue, isWanted } from '../../lifecycle/queues.ts'
-import { limitsOf, partitionStatsOf } from '../../queries/streams/streams.ts'
+import { limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -235,7 +235,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   const hasPending =
     state.streamDeadLetters.of(stream.id) !== undefined ||
     stream.partitions.some(({ compacted }) => compacted?.oldestPending !== undefined)
-  if (ifEmpty === true && (hasPending || stream.delayed + messageCount(partitionStatsOf(stream)) > 0)) {
+  if (ifEmpty === true && (hasPending || stream.delayed > 0 || stream.partitions.some(hasRecords))) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
@@ -333,4 +333,9 @@ export function partitionCount(state: State): number {
 function retentionOf(limits: RetentionLimits): Retention {
   const none = Number.POSITIVE_INFINITY
   return { ageMs: limits.ageMs ?? none, bytes: limits.bytes ?? none, count: limits.count ?? none }
+}
+
+/** Whether the partition stores a record. Transaction markers and the records of open or aborted transactions count. */
+function hasRecords({ compacted, first, next, deleted }: Partition): boolean {
+  return (compacted?.values ?? next - first - (deleted?.count ?? 0)) > 0
 }

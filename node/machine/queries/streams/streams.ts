@@ -22,14 +22,18 @@ export function identityOf({ id, epoch }: Stream): string {
 }
 
 export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
-  return partitions.map(({ first, stable, next, readableEnd, confirmedEnd, bytes, compacted, deleted }) => ({
-    ...(compacted === undefined
-      ? { first, next, bytes, ...(deleted?.count && { count: next - first - deleted.count }) }
-      : { first: compacted.rows.first?.offset ?? next, next, bytes: compacted.valueBytes, count: compacted.values }),
-    ...(stable < next && { stable }),
-    ...(readableEnd < stable && { readableEnd }),
-    ...(confirmedEnd > stable && { confirmedEnd }),
-  }))
+  return partitions.map((partition) => {
+    const { first, stable, next, readableEnd, confirmedEnd, bytes, compacted } = partition
+    const count = compacted?.values ?? Math.max(0, partition.lengthFrom(first) - partition.lengthFrom(stable))
+    return {
+      ...(compacted === undefined
+        ? { first, next, bytes, ...(count < next - first && { count }) }
+        : { first: compacted.rows.first?.offset ?? next, next, bytes: compacted.valueBytes, count }),
+      ...(stable < next && { stable }),
+      ...(readableEnd < stable && { readableEnd }),
+      ...(confirmedEnd > stable && { confirmedEnd }),
+    }
+  })
 }
 
 export function metadataOf(stream: Stream): StreamMetadata {
