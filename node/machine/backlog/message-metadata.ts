@@ -19,7 +19,8 @@ export interface ErrorLocation {
 }
 
 /** Records how often the message was dead-lettered from one queue for one reason. */
-export interface DeadLetterRecord extends Omit<DeadLetterNotice, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
+export interface DeadLetterRecord
+  extends Omit<DeadLetterNotice, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
   readonly error?: ErrorLocation
   /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string
