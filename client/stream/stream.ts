@@ -42,9 +42,12 @@ export class Stream<T = Body> {
 
   /**
    * Creates the stream, or extends an existing one. Each retention limit and the number of partitions become the higher
-   * of the present and the given value, and existing bindings stay. Only the default retention of another protocol is
-   * replaced. Rejects with `Precondition` if a queue has this name, or if more partitions would lock out Redis groups
-   * or AMQP consumers.
+   * of the present and the given value, and existing bindings stay. There is one exception: if a client of another
+   * protocol created the stream and a retention limit is still that protocol's default, the given limit replaces it,
+   * even if it is lower.
+   *
+   * Rejects with `Precondition` if a queue has this name, or if the call would add partitions to a single-partition
+   * stream that Redis groups, Redis clients or AMQP consumers use, because they depend on it having one partition.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
     await this.#command(declarationOf(this.name, settings), options)

@@ -89,7 +89,9 @@ export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
 }
 
 /**
- * Decodes a peer's query for a chunk, entries or pages. Throws RangeError or a MessagePack error if it is malformed.
+ * Decodes a peer's query. It requests a checkpoint chunk, log entries or pages of a stream segment, or it asks which of
+ * the given entries this node has lost too (`lacks`), or how many of its stream segments miss pages (`incomplete`).
+ * Throws RangeError or a MessagePack error if the query is malformed.
  */
 export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
   const [id, what, ...rest] = list(decode(payload))

@@ -45,11 +45,14 @@ export interface SealSource {
 }
 
 /**
- * Yields each page of the seals once. A range that is missing from the log is recovered from the segment file or from a
- * peer. If that fails, the pages that contain a part of the range are yielded without bytes. A single-node cluster
- * marks the range as lost instead, which saves the other ranges in those pages.
+ * Builds the segment pages that the seals write, and yields each page once, in runs of consecutive pages (`PageRange`).
+ * Messages that are missing from the log are recovered from the segment file or from a peer. If that fails, every page
+ * that holds a part of them is yielded without bytes. A single-node cluster has no peer to fetch such pages from later,
+ * so it writes a record that marks these messages as lost, which keeps the other messages in those pages readable.
  *
- * The caller must make each range durable before it writes the next range. Rejects if the disk cannot be read.
+ * The caller must sync each yielded run to disk before it writes the next one. Otherwise a crash while a partly written
+ * record is being marked as lost could leave its old header in front of zeros, which would then be read as messages.
+ * Rejects if the disk cannot be read.
  */
 export async function* sealPages(seals: readonly Seal[], source: SealSource): AsyncGenerator<PageRange> {
   const { clock } = source

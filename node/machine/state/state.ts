@@ -119,7 +119,7 @@ export type WorkType = keyof typeof workSubjects
 export type SubjectOf<T extends WorkType> = Subjects[(typeof workSubjects)[T]]
 export type Work = { readonly [T in WorkType]: { readonly type: T; readonly about: SubjectOf<T> } }[WorkType]
 
-/** One incarnation of a node, as recorded in the log. */
+/** The replicated state of one boot (one run of a node's process), mainly the sessions that are attached to it. */
 export class BootState {
   readonly node: string
   readonly bootId: number

@@ -71,7 +71,11 @@ export class LogScan {
   readonly #headers = new Map<number, SegmentHeader>()
   /** Segments whose files exist and were not removed on purpose, ascending. */
   #present: number[] = []
-  /** The last segment that was in use, whether or not its file exists. */
+  /**
+   * The sequence number of the newest segment that the log is known to have written to, or 0. Later files were only
+   * created in advance. Its own file may be missing, since later files or the list of removed segments can prove its
+   * use. A missing file up to this number is damage, unless the segment was removed on purpose.
+   */
   #used = 0
   #highest = 0
   #lastBatch = 0

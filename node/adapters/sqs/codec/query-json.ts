@@ -42,7 +42,8 @@ function plain(value: unknown, shape: Shape): unknown {
       return (value as unknown[]).map((item) => plain(item, shape.item))
     case 'map': {
       const entries = Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)])
-      // The maps of SQS are lists of pairs, and those of SNS are objects.
+      // In JSON responses of the query protocol, SNS writes a map as an object, and SQS as an array of pairs such as
+      // `{ Name, Value }`. `flattened` tells them apart, because only the maps of SQS set it.
       if (shape.flattened === undefined) return Object.fromEntries(entries)
       return entries.map(([key, item]) => ({ [shape.key]: key, [shape.value]: item }))
     }

@@ -136,7 +136,11 @@ function inTransactions<R>(
   return flatMap(producersOf(state), (producer) => producer.transaction && rowsOf(producer.transaction, producer))
 }
 
-/** Counts restored rows toward the limit for open transactions. Returns the producer's open transaction. */
+/**
+ * Counts a restored partition, group, offset or held-back message range of the producer's open transaction toward
+ * `limits.transactionRowsMax`, which bounds the total size of all open transactions. `rows` is more than 1 for an
+ * offset with long metadata. Returns the transaction, to which the caller adds the restored item.
+ */
 function countRows(state: State, { transaction }: Producer, rows = 1): KafkaTransaction {
   const { producers } = kafkaOf(state)
   producers.transactionRows += rows
