@@ -79,14 +79,20 @@ export class Session implements ConnectionCallbacks {
   readonly #unawaited: UnawaitedPromises
   /** True while nothing may be sent, during a handover between two nodes. */
   #isSendingPaused = false
-  /** The login ticket of the last welcome. It saves the node the password check at the next hello. */
+  /**
+   * The login ticket from the node's last `welcome` frame. Sent with the next `hello`, it lets the node skip the
+   * password check.
+   */
   #ticket: string | undefined
-  /** True between a hello and its welcome. The hello does not list consumers that start meanwhile. */
+  /**
+   * True from sending the `hello` frame until the node's `welcome` arrives. That hello does not list the deliveries of
+   * consumers that start meanwhile.
+   */
   #isHelloPending = false
   /** When the pending flush was scheduled; undefined if none is pending. */
   #flushScheduledMs: number | undefined
   #isOver = false
-  /** How far the application has closed the client. */
+  /** The stage of the client's shutdown. From `draining` on, the client accepts no new messages. */
   phase: 'open' | 'draining' | 'closing' = 'open'
   /** Called when the session is attached for the first time, or with the error if connecting has failed for good. */
   readonly #onStart: (error: MeshError | undefined) => void
@@ -225,8 +231,8 @@ export class Session implements ConnectionCallbacks {
     this.receives.abandon(closed(true))
     this.#cancelAll(closed(true))
     this.settles.close(closed(true))
-    // Items that were sent fail with the outcome `unknown`. The error that ended the session, such as a revoked login,
-    // does not tell whether the cluster has applied them.
+    // Publishes and commands that were sent fail with the outcome `unknown`. The error that ended the session, such as
+    // a revoked login, does not tell whether the cluster has applied them.
     const unknown =
       error?.outcome === 'not-applied' &&
       new MeshError(error.code, error.message, { outcome: 'unknown', cause: error.cause })
@@ -298,7 +304,8 @@ export class Session implements ConnectionCallbacks {
   drainRequests(done: () => void): void {
     this.requests.hold()
     void Promise.all([this.requests.drained(), this.responders.drained()]).then(() => {
-      // The last replies are sent on this socket, since their requesters wait for them.
+      // The responders' last replies are flushed before the client leaves this node, since their requesters wait for
+      // them.
       this.#flush()
       this.pauseSending(done)
     })
@@ -341,7 +348,8 @@ export class Session implements ConnectionCallbacks {
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
         return this.#flushIfNeeded()
       case FrameKind.deliver: {
-        // Deliveries from the previous node are ignored: the cluster has requeued all that the hello did not list.
+        // Deliveries from the node that the client has just left are ignored: the cluster has requeued every delivery
+        // that the hello to the new node did not list as held.
         if (isPreviousNode) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
         // Deliveries of a consumer that is being cancelled are requeued by the cluster.
@@ -397,8 +405,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Schedules a flush after an outcome, if needed. The outcome frees capacity for unsent items, and acknowledging it
-   * frees capacity in the cluster.
+   * Schedules a flush after the outcome of a publish or command has arrived, if needed. The outcome makes room for
+   * publishes and commands that wait to be sent, and the cluster keeps it until the client reports that it has seen it.
    */
   #flushIfNeeded(): void {
     const { hasUnsent, owesSeen, isProbing } = this.publisher.sequencer
@@ -466,8 +474,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Cancels the consumers that remain when the session ends. They belong to an adapter, which treats the end of a
-   * session like any other cancellation (client/raw/raw-client.ts).
+   * Cancels the consumers that remain when the session ends, after the subscriptions have ended theirs. They belong to
+   * an adapter, which treats the end of a session like any other cancellation (client/raw/raw-client.ts).
    */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)

@@ -107,7 +107,7 @@ export class Group<T = Body> extends Queue<T> {
 
   async #delete(signal: AbortSignal | undefined): Promise<void> {
     const stats = await this.stats({ consistent: true, signal }).catch((error: MeshError) => {
-      // A user may be allowed to delete a queue without being allowed to see it.
+      // The deletion goes ahead without the stats, since a user may be allowed to delete a queue but not to see it.
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
     })
     if (stats !== undefined && stats.group === undefined) throw this.#notAGroup()
@@ -126,8 +126,8 @@ export class Group<T = Body> extends Queue<T> {
     for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
     const match = patterns === undefined ? undefined : [patterns].flat()
     for (const pattern of match ?? []) checkPattern(pattern)
-    // `'first'` and `'new'` need no query. Not awaiting anything keeps the command in order with the client's
-    // publishes.
+    // The starts `'first'` and `'new'` need no query for offsets. Nothing is awaited for them, which keeps the command
+    // in order with the client's publishes.
     const resolved = start === 'first' || start === 'new' ? { start } : await this.#resolveForNew(start, signal)
     const command = { type: 'declareGroup', stream: this.#calls.name, queue: this.name, settings, match } as const
     await this.#calls.command({ ...command, ...resolved }, signal)

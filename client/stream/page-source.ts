@@ -1,4 +1,6 @@
-/** Fetches the pages of one reader from whichever node the client is connected to. */
+/**
+ * Fetches a stream reader's messages in pages (one batch per query), from whichever node the client is connected to.
+ */
 
 import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
@@ -15,7 +17,7 @@ import { sleep } from '../base/timeouts.ts'
 import type { Session } from '../session.ts'
 import type { ReadSettings, Start } from './read-options.ts'
 
-/** The pause before a query is repeated, milliseconds. */
+/** The pause before a reader repeats a query that has failed with a retryable error, milliseconds. */
 const RETRY_MS = 250
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
@@ -35,8 +37,8 @@ export class PageSource {
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
   /**
-   * For a reader of one key. The messages of a key are linked backwards, and the node walks that chain in parts. This
-   * is a stack of the offsets at which the parts end, with the earliest on top.
+   * Only for a reader of one key. Each message of a key links to the previous one, and the node follows only a part of
+   * that chain per query. This is a stack of the offsets at which the parts end, with the earliest on top.
    */
   readonly #keyEnds: number[] = []
 
@@ -98,7 +100,7 @@ export class PageSource {
     const waitMs = Math.floor(this.#settings.requestTimeoutMs / 2)
     const cursor = { identity, offsets, waitMs, ...defined({ ends, snapshotAt, key, prefix, keyEnd }) }
     const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
-      // The node may be so far behind that it does not know the stream yet.
+      // The node may be so far behind that it does not know the stream yet, so repeat the read as a linearizable one.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error
       return this.#query('readStream', { cursor, consistent: true })
     })
@@ -147,7 +149,7 @@ export function startOffsets(
     throw new MeshError('Validation', `the stream '${stream}' has ${counts}`)
   }
   return partitions.map(({ next }, partition) => {
-    // A partition that was added after the position was saved has only later messages.
+    // A partition that was added after the position was saved has only later messages, so it is read from offset 0.
     const offset = given[partition] ?? 0
     if (offset <= next) return offset
     const where = `partition ${partition} of the stream '${stream}'`

@@ -36,13 +36,16 @@ export class Reader<T> implements StreamReader<T> {
   readonly #stop = new AbortController()
   readonly #unwatch: (() => void) | undefined
   readonly #opening: Promise<Opening>
-  /** The fetch of the next page. Undefined before the first one. Resolves with undefined at the end. */
+  /**
+   * The prefetch of the next page of messages. Undefined before the first page is loaded. Resolves with undefined when
+   * the reader has reached its end.
+   */
   #ahead: Promise<StreamPage | undefined> | undefined
   /** The pending load of a page, which concurrent calls of `next` share. */
   #filling: Promise<void> | undefined
   #messages: readonly StreamMessage<unknown>[] = []
   #taken = 0
-  /** The last message that was returned, or the end of the last page or gap. */
+  /** Holds the reader's current position: that of the last returned message, or the end of the last page or gap. */
   #last: { readonly position: string } | undefined
   #pageEnd: { readonly position: string } | undefined
   /**
@@ -137,7 +140,8 @@ export class Reader<T> implements StreamReader<T> {
 }
 
 /**
- * Prevents an unhandled rejection. The error reaches the program through `next`, unless the program has left its loop.
+ * Marks a reader's background fetch as handled, to prevent an unhandled rejection. The error reaches the program
+ * through `next`, unless the program has left its loop.
  */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})

@@ -26,15 +26,18 @@ export interface StreamStats {
    * it.
    */
   readonly keys?: number
-  /** The limit of `keys`. */
+  /** The maximum number of keys that the stream may have, if it keeps keys. */
   readonly maxKeys?: number
-  /** Only with the retention `'latest'`: the limit of `bytes`. */
+  /** The maximum number of bytes that the stream may hold. Only with the retention `'latest'`. */
   readonly maxBytes?: number
   /** Only for a compacted topic of Kafka: each partition keeps the last message of each key, within the retention. */
   readonly isCompacted?: true
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored, or the first message of its segment. Undefined if the stream is empty. */
+  /**
+   * When the oldest message was stored. If it is in a segment file, this may be the time of that segment's first
+   * message. Undefined if the stream is empty.
+   */
   readonly oldest: Date | undefined
   /** The offsets and the size of each partition. */
   readonly partitions: readonly PartitionStats[]

@@ -62,15 +62,17 @@ export interface StoreStats {
   readonly store: string
   /** The number of keys that have a value. */
   readonly keys: number
-  /** The size of these keys and their values. */
+  /** The size of all keys that have a value, and of their values. */
   readonly bytes: number
-  /** The limit of `keys`. */
+  /** The maximum number of keys that the store may have. */
   readonly maxKeys: number
-  /** The limit of `bytes`. */
+  /** The maximum number of bytes of keys and values that the store may hold. */
   readonly maxBytes: number
 }
 
-/** For each client, the last call of `increment` for each store and key, until it has ended. */
+/**
+ * For each client, the latest unfinished `increment` of each store and key. The next increment of the key waits for it.
+ */
 const increments = new WeakMap<Session, Map<string, Promise<number>>>()
 
 /**
@@ -238,7 +240,7 @@ export class Store<T = Body> {
   }
 }
 
-/** Decodes a value as a message is decoded, since a publish may have written it. */
+/** A store's value, decoded like the body of a message, since an ordinary publish may have written it. */
 class StoredMessage extends LazyContent {
   readonly id: string
   readonly topic: string

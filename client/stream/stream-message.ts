@@ -45,7 +45,7 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   readonly deleted: boolean
   readonly #row: OutgoingDelivery
   readonly #context: PageContext
-  /** The number of the message's range in the page. */
+  /** The index of the offset range in `page.ranges` that contains this message. */
   readonly #range: number
 
   constructor(row: OutgoingDelivery, context: PageContext, range: number, offset: number) {

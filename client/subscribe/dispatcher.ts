@@ -33,7 +33,7 @@ export class Dispatcher {
   #isDispatching = false
   #needsPass = false
 
-  /** Without a name the queue is private to this session, and its only subscription gets every message. */
+  /** `name` is the queue's name. It is undefined for a private queue, whose only subscription gets every message. */
   constructor(name: string | undefined, context: ConsumerContext) {
     this.#buffers = new PatternBuffers(name !== undefined, (topic) => this.#undeliverable.adopt(topic))
     this.#undeliverable = new Undeliverable(
@@ -147,7 +147,7 @@ export class Dispatcher {
 
   #dispatchFirst(buffer: PatternBuffer): boolean {
     if (buffer.subscribers.length === 0) {
-      // After the last subscription is closed, cancelling its consumer requeues these messages.
+      // No subscription matches these messages. If none is left at all, cancelling the last consumer requeues them.
       if (this.#subscribers.length > 0) this.#undeliverable.requeueUnmatched(buffer)
       return false
     }

@@ -88,8 +88,8 @@ export class HandlerSubscription extends BaseSubscription {
   }
 
   /**
-   * Settles the message unless the handler has settled it. If it is part of a transaction, waits for that outcome
-   * first.
+   * Ends a handler call, and settles its message unless the handler has done so. If a pending transaction settles the
+   * message, waits for the outcome of that transaction first.
    */
   #finish(delivery: Delivery, task: Task, settlementOf: (rejection: MeshError | undefined) => Settlement): void {
     const finish = (rejection: MeshError | undefined) => {

@@ -52,7 +52,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   /** Called when the loop exits. Its unsettled messages are requeued. */
   async return(): Promise<IteratorResult<Message>> {
     const finished = this.finish(0)
-    // A call of `close` may be waiting for the loop's unsettled messages.
+    // An earlier `close` may be waiting for the loop's unsettled messages, which the exited loop will never settle.
     this.stopWaiting()
     await finished
     return { done: true, value: undefined }
@@ -116,7 +116,10 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     for (const { resolve, reject } of waiting) this.#afterEnd(this.#result).then(resolve, reject)
   }
 
-  /** Rejects with the error once. Later calls report the end of the iteration. */
+  /**
+   * The result of `next` after the subscription has ended. If an error ended it, the first call rejects with that
+   * error. Other calls report the end of the iteration.
+   */
   #afterEnd(result: { error: MeshError | undefined }): Promise<IteratorResult<Message>> {
     this.#loop?.end()
     const { error } = result

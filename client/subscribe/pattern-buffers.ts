@@ -14,22 +14,27 @@ export interface Subscriber extends DeliveryOwner {
   readonly lease: LeaseSettings
   /** Whether the subscription can accept a message now. */
   readonly hasCapacity: boolean
-  /** Whether the subscription has run past a visibility timeout, and has not recovered since. */
+  /**
+   * Whether the subscription holds a message whose lease has expired, or its consumer is suspended for being too slow.
+   */
   readonly isOverdue: boolean
   take(delivery: Delivery): void
 }
 
-/** The size of the cache from topic to buffer. A full cache is cleared. */
+/** The most entries in the cache from topic to buffer. A full cache is cleared. */
 const TOPICS_MAX = 4_096
 
 export class PatternBuffer {
   readonly subscribers: readonly Subscriber[]
   readonly waiting = new Deque<Delivery>()
-  /** True if no message of this buffer can be dispatched in the current pass. */
+  /** True if no message of this buffer can be dispatched in the dispatcher's current pass over all buffers. */
   isBlocked = false
   /** True while the subscribers of this buffer make no progress. New messages are then requeued, not buffered. */
   isBypassed = false
-  /** The number of dispatched messages, in total and as of the last check (starvation-guard.ts). */
+  /**
+   * The number of messages dispatched from this buffer, now and at the starvation guard's last check. If both are
+   * equal, the buffer has made no progress (starvation-guard.ts).
+   */
   dispatched = 0
   dispatchedBefore = 0
   /** The index of the next subscriber in the round robin. */
@@ -101,9 +106,9 @@ export class PatternBuffers {
   }
 
   /**
-   * Inserts a message in the order of the queue. This matters for redeliveries, and for messages from another consumer.
-   * A message without a key also moves past messages with keys, because other messages without a key may be buffered
-   * before them.
+   * Buffers a message at its place in the queue's order, since a redelivery or a message from another consumer may
+   * arrive after later ones. A message without a key also moves ahead of messages with keys, because later messages
+   * without a key may be buffered before those.
    */
   insert(delivery: Delivery): void {
     if (delivery.arrival === 0) delivery.arrival = ++this.#arrivals

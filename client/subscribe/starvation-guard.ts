@@ -8,7 +8,10 @@ import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { PatternBuffer, PatternBuffers, Subscriber } from './pattern-buffers.ts'
 import type { Undeliverable } from './undeliverable.ts'
 
-/** Time between two checks, milliseconds. A buffer that dispatches nothing in that time counts as stuck. */
+/**
+ * Time between two checks for stuck subscriptions, milliseconds. A buffer that dispatches nothing in that time counts
+ * as stuck.
+ */
 const CHECK_MS = 3_000
 
 export class StarvationGuard {
@@ -26,7 +29,10 @@ export class StarvationGuard {
     this.#undeliverable = undeliverable
   }
 
-  /** Starts periodic checks, which continue while messages are buffered or being requeued. */
+  /**
+   * Starts the periodic checks for stuck subscriptions, if the queue has several subscriptions. The checks continue
+   * while messages are buffered or being requeued.
+   */
   watch(subscribers: readonly Subscriber[]): void {
     this.#subscribers = subscribers
     if (subscribers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return

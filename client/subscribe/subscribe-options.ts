@@ -127,7 +127,8 @@ function settingsOf(
   rejectUnknown('retry', retry, ['initialMs', 'maxMs'])
   if (typeof autoExtend !== 'boolean') rejectUnknown('autoExtend', autoExtend, ['maxMs'])
   const handled = integer('concurrency', options.concurrency, defaults.prefetch, limits.prefetchMax)
-  // A private queue has no other consumers, so buffering its messages is never unfair.
+  // The default prefetch may exceed the concurrency for a private queue, where buffering keeps no message from other
+  // consumers.
   const fair = queue === undefined ? Math.max(handled, defaults.prefetch) : handled
   const prefetch = integer('prefetch', options.prefetch, fair, limits.prefetchMax)
   const visibilityTimeoutMs = positive('visibilityTimeoutMs', options.visibilityTimeoutMs, defaults.visibilityTimeoutMs)

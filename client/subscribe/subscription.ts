@@ -138,7 +138,10 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     return queue === undefined ? title : `${title} on the queue '${queue}'`
   }
 
-  /** Whether this subscription is at its own limit. It must not use the prefetch of other subscriptions. */
+  /**
+   * Whether this subscription is handling as many messages as its own `concurrency` and `prefetch` allow. It must not
+   * use the prefetch of other subscriptions.
+   */
   protected get isFull(): boolean {
     return this.inFlight >= Math.min(this.settings.concurrency, this.settings.prefetch)
   }
@@ -176,7 +179,8 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   }
 
   /**
-   * Dispatches buffered messages. A suspended consumer resumes if there is capacity, and otherwise returns its buffer.
+   * Dispatches buffered messages. If the consumer was suspended for being too slow, it resumes if the subscription has
+   * capacity, and otherwise gives its buffered messages back to the queue.
    */
   protected dispatch(): void {
     this.queue.dispatch()
@@ -285,7 +289,8 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
     const error = new MeshError('Closed', 'the subscription is closed')
     await this.queue.close(this, this.#consumer, async () => {
-      // Other subscriptions may have settled messages that came through this consumer.
+      // Other subscriptions may have settled messages that came through this consumer. Wait for those settlements
+      // before the consumer is cancelled, which would requeue the messages.
       await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
       await this.setup.drop(error, CANCEL_TIMEOUT_MS)
       this.#unregister()

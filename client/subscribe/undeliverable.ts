@@ -18,7 +18,7 @@ import type { PatternBuffer } from './pattern-buffers.ts'
 const GRACE_MS = 1_000
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 30_000
-/** The longest backoff while another client may accept the message. */
+/** The longest redelivery backoff of an unmatched or stuck message while another client may accept it, milliseconds. */
 const OTHERS_MS_MAX = 2_000
 /**
  * The longest backoff while no other client consumes the queue. A returning client waits this long for its messages.
@@ -150,7 +150,8 @@ export class Undeliverable {
     for (let first = buffer.first; first !== undefined; first = buffer.first) {
       const delivery = first.holder.take(buffer.waiting)
       if (delivery === undefined) return
-      // Jitter from half to all of the backoff. Messages that return together would reach the same consumers again.
+      // The backoff gets jitter, from half to all of its length. Otherwise messages that were requeued together would
+      // reach the same consumers again.
       const ms = backoffOf(delivery.attempt) * (1 + this.#context.clock.random()) * 0.5
       delivery.holder.settleQuietly(delivery, { outcome: SettleOutcome.postponed, ms: Math.ceil(ms) })
       onRequeued(delivery)
@@ -173,7 +174,7 @@ export class Undeliverable {
       for (const pattern of matching.length > 0 ? matching : [topic]) this.#warned.add(pattern)
       this.#warn(topic, matching)
     } catch {
-      // The query failed. The next unmatched message repeats it.
+      // The query for the queue's bindings and consumers has failed. A later unmatched message repeats it.
     } finally {
       this.#isPolling = false
     }

@@ -29,7 +29,7 @@ export interface TracedMessage {
   readonly raw: Uint8Array
 }
 
-/** `publish` goes to a topic, and `send` to one queue. */
+/** The kind of call that sends a message: `publish` to a topic, `send` to one queue, or `request` to a responder. */
 export type SendOperation = 'publish' | 'send' | 'request'
 /** How a message was settled. */
 export type SettleOperation = 'ack' | 'nack' | 'reject'
@@ -55,7 +55,10 @@ export interface Telemetry {
     from: Trace | undefined,
     call: (options: O | undefined) => Promise<R>,
   ): Promise<R>
-  /** The trace for a message that has no span of its own, as in a transaction. `from` is as in `send`. */
+  /**
+   * Returns the trace for a message that has no span of its own, as in a transaction. `from` is the trace of the
+   * message whose handler makes the call.
+   */
   activeTrace?(from: Trace | undefined): Trace | undefined
   /** The trace that a message carries, for code that gets the message without a handler. */
   traceOf?(message: TracedMessage): Trace | undefined

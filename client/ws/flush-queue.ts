@@ -3,7 +3,9 @@
  * bypass Node's tick queue, which costs several percent of a single request's latency (docs/internals/adr/0016).
  */
 
-/** Fake timers of a test runner may replace `process.nextTick` while a socket is open. */
+/**
+ * The real `process.nextTick` is kept here, since a test runner's fake timers may replace it while a socket is open.
+ */
 const { nextTick } = process
 const resolved = Promise.resolve()
 
@@ -20,7 +22,8 @@ export function runAndFlush(work: () => void): void {
     while (begun < waiting.length) waiting[begun++]!()
   } finally {
     isRunning = false
-    // After an error, the other callbacks still run. The process may go on, and their sockets must not hang.
+    // If `work` or a callback has thrown, the remaining flush callbacks run in the next tick. The process may go on,
+    // and their sockets must not hang.
     while (begun < waiting.length) nextTick(waiting[begun++]!)
     waiting.length = 0
   }

@@ -4,7 +4,7 @@ import { CONTROL, FINAL, KEY_BYTES, LENGTH_OF_2_BYTES, LENGTH_OF_8_BYTES, MASKED
 export class FrameBounds {
   /** The bytes of an incomplete header, without its masking key. */
   #header: number[] = []
-  /** The number of bytes of the key and the payload that have not arrived yet. */
+  /** The number of bytes of the current frame's masking key and payload that have not arrived yet. */
   #missingBytes = 0
   /** True while the last frame of a fragmented message has not begun. */
   #isFragmented = false

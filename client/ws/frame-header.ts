@@ -1,6 +1,9 @@
 /** The header of a WebSocket frame (RFC 6455 §5.2). */
 
-/** Frames up to this size are read without ws, and are written in batches. ws unmasks larger frames with native code. */
+/**
+ * Frames up to this size bypass the library `ws` when read, and are written in batches. `ws` reads larger frames, which
+ * it unmasks with native code.
+ */
 export const SMALL_BYTES_MAX = 1024
 
 /** The first byte of a frame that is a whole binary message. */
@@ -15,7 +18,10 @@ export const CONTROL = 0x08
  */
 export const MASKED = 0x80
 export const KEY_BYTES = 4
-/** The other bits of the second byte are the length. These values say that the length is in the next 2 or 8 bytes. */
+/**
+ * The low seven bits of a header's second byte are the payload length. These two values say that the length is in the
+ * next 2 or 8 bytes instead.
+ */
 export const LENGTH_OF_2_BYTES = 126
 export const LENGTH_OF_8_BYTES = 127
 

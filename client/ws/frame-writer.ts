@@ -11,7 +11,10 @@ import { queueFlush } from './flush-queue.ts'
 import { headerBytesOf, SMALL_BYTES_MAX, writeHeader } from './frame-header.ts'
 import { maskWithNewKey } from './frame-mask.ts'
 
-/** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` does not include batched bytes. */
+/**
+ * The size limit for a batch of small frames. Node allocates a buffer up to this size from its pool, which is cheap.
+ * The socket's `bufferedAmount` does not include batched bytes.
+ */
 const BATCH_BYTES_MAX = 4095
 /** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
 const PAYLOAD_AT = 16
@@ -45,8 +48,8 @@ export class FrameWriter {
   }
 
   /**
-   * Drops the frame if the socket is not open. The bytes of the frame must not change afterwards, except that the client
-   * end is done with a large frame when this returns.
+   * Sends a frame at the next flush, or drops it if the socket is not open. The caller must not change the frame's
+   * bytes afterwards, except for a large frame at the client end, which is copied before this returns.
    */
   send(frame: Uint8Array): void {
     if (frame.length > SMALL_BYTES_MAX) return this.#sendLarge([frame], frame.length)
@@ -141,7 +144,8 @@ export class FrameWriter {
     for (const frame of this.#batch) at = writeFrame(frame, bytes, at, this.#isMasked)
     this.#batch = []
     this.#batchBytes = 0
-    // ws may have answered a close of the other end meanwhile. No frame may follow that answer.
+    // The library `ws` may have replied to the peer's close frame since these frames were batched. No frame may follow
+    // that reply.
     if (this.#isOpen()) this.#net.write(bytes)
   }
 }

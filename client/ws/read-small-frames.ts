@@ -17,7 +17,7 @@ import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } f
  */
 export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: boolean): void {
   const listeners = net.rawListeners('data') as ((bytes: Buffer) => void)[]
-  // If other code listens too, for example a monitoring agent, ws reads everything.
+  // If other code also listens to the socket's data, for example a monitoring agent, all frames are left to `ws`.
   if (listeners.length !== 1) return
   const ofWs = listeners[0]!
   const bounds = new FrameBounds()

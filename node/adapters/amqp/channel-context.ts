@@ -18,7 +18,7 @@ export interface ChannelContext {
   readonly host: Namespace
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
   readonly supportsCancelNotify: boolean
-  /** Bounds the messages in the open transactions of all channels of the connection. */
+  /** The memory budget for uncommitted messages, shared by the transactions of all channels of the connection. */
   readonly uncommitted: MemoryBudget
   /** Output can still reach the client. */
   readonly isConnected: boolean
@@ -43,11 +43,10 @@ export interface ChannelContext {
  */
 export interface ReceivingChannel {
   /**
-   * A method that fails throws an AmqpError or rejects with one. The connection then sends a close that refers to the
-   * method, and calls `close`. Any other error counts as 541, which closes the connection.
-   *
-   * A publish resolves with its result from the cluster. The connection passes the next method without waiting for the
-   * promise, but pauses reading while too many bytes are pending.
+   * Executes one AMQP method. If it fails, this throws an AmqpError or rejects with one. The connection then sends a
+   * close that refers to the method, and calls `close`. Any other error counts as 541 (internal error), which closes
+   * the connection. A publish resolves with its result from the cluster. The connection passes the next method without
+   * waiting for the promise, but pauses reading while too many bytes are pending.
    */
   receive(method: Method, content?: Content): void | Promise<void>
   /** Counts a message that the connection has rejected for its size, and so never passes to `receive`. */

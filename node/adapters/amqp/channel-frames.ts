@@ -34,7 +34,10 @@ export interface ChannelFramesContext {
   fail(error: unknown, cause?: MethodName): void
   /** Called when the channel has closed, so that its number is free again. */
   closed(): void
-  /** Adds to the bytes of methods and messages that await their result. A negative number subtracts. */
+  /**
+   * Adds to the connection's count of bytes that await a result from the cluster, which pauses reading when it is too
+   * high. A negative number subtracts.
+   */
   addPendingBytes(bytes: number): void
 }
 
@@ -49,10 +52,16 @@ export class ChannelFrames {
   /** The number of methods that the channel has received and not finished. */
   #pending = 0
   #onDrained = () => {}
-  /** Set as soon as either side has begun to close the channel. */
+  /**
+   * Resolves when the channel's pending methods have finished. Set as soon as either side has begun to close the
+   * channel.
+   */
   #draining: Promise<void> | undefined
   #closing: Promise<void> | undefined
-  /** The node's `channel.close`. Once it is set, only the client's `channel.close` and `channel.close-ok` are read. */
+  /**
+   * The `channel.close` with which the node reports an error. Once it is set, only the client's `channel.close` and
+   * `channel.close-ok` are read.
+   */
   #rejection: Method | undefined
   #isClosedByClient = false
   /** The close has been sent to the client, so no further frames may be sent on the channel. */
@@ -112,7 +121,7 @@ export class ChannelFrames {
     if (name === 'channel.open') return this.#open()
     if (this.#channel === undefined) throw new AmqpError(504, `expected 'channel.open', got '${name}'`)
     if (name === 'channel.close') return this.#closeForClient()
-    // A reply to a close that the node has not sent is ignored.
+    // A `channel.close-ok` is ignored if the node has not sent `channel.close`.
     if (name === 'channel.close-ok') return
     if (this.#draining !== undefined) return
     this.#pass(this.#channel, method, content)
@@ -152,12 +161,15 @@ export class ChannelFrames {
 
   #closeForClient(): void {
     this.#isClosedByClient = true
-    // Both sides have closed the channel at the same time.
+    // If the node has already sent its own `channel.close`, the two have crossed, and only the reply is still due.
     if (this.#isClosed) this.#send({ name: 'channel.close-ok' })
     else void this.close().then(() => this.#announceClose())
   }
 
-  /** If a method before the client's close has failed, the client gets the error first and then `close-ok`. */
+  /**
+   * Tells the client that the channel has closed: with `channel.close` after an error, and with `close-ok` if the
+   * client asked for the close. If both apply, the error comes first.
+   */
   #announceClose(): void {
     if (this.#isClosed) return
     this.#isClosed = true

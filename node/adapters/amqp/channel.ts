@@ -52,7 +52,7 @@ export class Channel implements ReceivingChannel {
   readonly #exchanges: Exchanges
   readonly #consumers: Consumers
   readonly #publisher: Publisher
-  /** Set by `tx.select`. */
+  /** The channel's transaction. Undefined until the client selects transaction mode with `tx.select`. */
   #transaction: AmqpTransaction | undefined
   /** Methods that wait for a synchronous method to complete. */
   readonly #waiting = new Deque<() => void>()
@@ -117,7 +117,7 @@ export class Channel implements ReceivingChannel {
     }
   }
 
-  /** Holds back later methods until `done` settles. */
+  /** Holds back the channel's later AMQP methods until `done`, the work of a synchronous method, has settled. */
   async #synchronously(done: Promise<void>): Promise<void> {
     this.#isBusy = true
     try {
@@ -134,7 +134,10 @@ export class Channel implements ReceivingChannel {
     while (this.#waiting.size > 0 && !this.#isBusy) this.#waiting.shift()!()
   }
 
-  /** The connection is about to close the channel. Methods after the failed one have no effect. */
+  /**
+   * Marks the channel as closed after a method has failed, so that later methods have no effect. Returns the error,
+   * converted for AMQP, with which the connection then closes the channel.
+   */
   #failed(error: unknown): unknown {
     this.#isClosed = true
     return asAmqpError(error)

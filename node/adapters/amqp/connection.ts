@@ -30,9 +30,9 @@ import { hostRemoved } from './virtual-host.ts'
 
 /** Reading pauses while more bytes of messages than this await a result from the cluster. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
-/** The limit for partly received messages, over all channels. */
+/** The most bytes of partly received messages over all channels of a connection. More closes the connection. */
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
-/** The limit for messages in open transactions, over all channels. */
+/** The most bytes of messages in the open transactions of all channels of a connection. */
 const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
 /** How long the client has to reply to `connection.close`, or to close its socket after `close-ok`, milliseconds. */
 const CLOSE_MS = 2_000
@@ -143,7 +143,7 @@ export class AmqpConnection {
     })
     this.#stream.resume('shutdown')
     this.#fail(new AmqpError(320, "broker forced connection closure with reason 'shutdown'"))
-    // Methods that are still pending after the grace period fail.
+    // Closing the SDK client fails the AMQP methods that are still pending after the grace period.
     await this.#negotiation.client?.close()
     await this.ended
   }
@@ -200,7 +200,7 @@ export class AmqpConnection {
     })
   }
 
-  /** The cluster may end the client's session, for example when its user is removed. */
+  /** Closes the connection if its SDK client ends with an error, for example because its user was removed. */
   async #watchClient(client: Client): Promise<void> {
     for await (const status of client.status()) {
       if (status.type === 'closed' && status.error !== undefined) this.#fail(new AmqpError(320, status.error.message))
@@ -353,12 +353,12 @@ export class AmqpConnection {
     void this.#release()
   }
 
-  /** Gives the client `CLOSE_MS` to finish the close. */
+  /** Gives the client `CLOSE_MS` to finish the close handshake, and then ends the socket. */
   #awaitClient(): void {
     this.#isClosing = true
     this.#cancelTimer()
     this.#cancelTimer = this.#options.clock.setTimer(CLOSE_MS, () => this.#stream.end())
-    // The client's reply may come after frames that are still unread.
+    // Reading resumes, since the client's reply to the close may be behind frames that are still unread.
     this.#stream.resumeAll()
   }
 

@@ -30,7 +30,10 @@ export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
   return new AmqpError(403, `${what} name '${name}' contains reserved prefix 'amq.*'`)
 }
 
-/** `received` and `current` are formatted as RabbitMQ shows them, with quotes. */
+/**
+ * Returns RabbitMQ's error for a redeclaration with a different argument. The values `received` and `current` must be
+ * formatted as RabbitMQ shows them, with quotes.
+ */
 export function inequivalent(argument: string, what: string, received: string, current: string): AmqpError {
   return new AmqpError(
     406,

@@ -7,7 +7,10 @@ import { limits } from '../../../wire/limits.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { FrameType } from './codec/frame-reader.ts'
 
-/** Bodies up to this size count only toward the limits of their connection. */
+/**
+ * Only bodies above this size are charged to the node's memory budget. Others count only toward their connection's
+ * limits.
+ */
 const LARGE_BYTES = 1024 * 1024
 /** The offset of the body size in a content header, after the class and the weight. */
 const BODY_SIZE_AT = 4
@@ -28,7 +31,7 @@ export class LargeBodies {
   admits(type: number, channel: number, payload: Uint8Array): boolean {
     if (type !== FrameType.header || payload.length < BODY_SIZE_AT + 8) return true
     const bytes = Number(viewOf(payload).getBigUint64(BODY_SIZE_AT))
-    // A body above the message size limit is rejected at once.
+    // A body above the message size limit needs no budget, since the channel rejects it at this header frame.
     if (bytes <= LARGE_BYTES || bytes > limits.messageBytesMax) return true
     if (this.#arriving.size === 0 && !this.#budget.fits(bytes)) return false
     this.ended(channel)
@@ -45,12 +48,18 @@ export class LargeBodies {
     this.#budget.add(-bytes)
   }
 
-  /** Charges one message that awaits its result from the cluster. A negative size releases it. */
+  /**
+   * Charges a large message to the node's memory budget while it awaits its result from the cluster. A negative size
+   * releases it.
+   */
   addPending(bytes: number): void {
     if (Math.abs(bytes) > LARGE_BYTES) this.#budget.add(bytes)
   }
 
-  /** The connection has closed. Messages that await their result stay charged until it arrives. */
+  /**
+   * Releases the memory budget of the partly received bodies when the connection has closed. Messages that await their
+   * result from the cluster stay charged until it arrives.
+   */
   close(): void {
     for (const channel of [...this.#arriving.keys()]) this.ended(channel)
   }

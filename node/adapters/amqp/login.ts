@@ -6,7 +6,7 @@ import { FieldReader } from './codec/field-reader.ts'
 /** The SASL mechanisms that the node offers. */
 export const MECHANISMS = 'PLAIN AMQPLAIN'
 
-/** RabbitMQ accepts this user name and password from loopback, and most clients use them by default. */
+/** Most clients log in as guest/guest by default, which RabbitMQ accepts from loopback. Here it counts as anonymous. */
 const GUEST = 'guest'
 
 /** Parses the response in `connection.start-ok`. Throws AmqpError. */
@@ -21,7 +21,10 @@ export function readLogin(mechanism: string, response: Uint8Array): Login {
   }
 }
 
-/** Three fields separated by NUL: an authorization identity, which is ignored, the user and the password. */
+/**
+ * Parses a SASL PLAIN response: an authorization identity, which is ignored, the user and the password, separated by
+ * NUL.
+ */
 function readPlain(response: Uint8Array): Login {
   const parts = Buffer.from(response).toString().split('\0')
   const [, user, password] = parts
@@ -31,7 +34,7 @@ function readPlain(response: Uint8Array): Login {
   return loginOf(user, password)
 }
 
-/** A field table without its length prefix. */
+/** Parses a SASL AMQPLAIN response: a field table with `LOGIN` and `PASSWORD`, without its length prefix. */
 function readAmqplain(response: Uint8Array): Login {
   const size = Buffer.alloc(4)
   size.writeUInt32BE(response.length)

@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 
 const FIRST_ESCAPE = 0x10ff00
-/** The first UTF-16 unit of every escape. */
+/** The first UTF-16 unit of every character that escapes a byte. A string without it has no escapes. */
 const HIGH_SURROGATE = '\udbff'
 const escapes = /([\u{10ff00}-\u{10ffff}])/u
 

@@ -14,7 +14,7 @@ const nothing = Buffer.alloc(0)
 export class CommandReader {
   readonly #bodyBytesMax: number
   readonly #onCommand: (method: Method, content?: Content) => void
-  /** The method whose message is not complete. */
+  /** The AMQP method, such as `basic.publish`, whose header and body frames are still arriving. */
   #method: Method | undefined
   /** The encoded properties. Undefined until the header frame has arrived. */
   #properties: Uint8Array | undefined
@@ -45,7 +45,9 @@ export class CommandReader {
     this.#bodyBytes = 0
   }
 
-  /** Throws AmqpError, and any error of `onCommand`. */
+  /**
+   * Adds one frame, and calls `onCommand` if that completes a command. Throws AmqpError, and any error of `onCommand`.
+   */
   read(type: number, payload: Uint8Array): void {
     if (type === FrameType.method) this.#readMethod(payload)
     else if (type === FrameType.header) this.#readHeader(payload)

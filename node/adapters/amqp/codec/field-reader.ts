@@ -12,7 +12,8 @@ const TEXTS_CACHED = 1024
 const DATE_MAX = 8.64e15
 
 /**
- * A cache of recent short strings, indexed by a hash of some of their bytes. Most methods repeat exchanges and keys.
+ * A cache of recently decoded short strings, indexed by a hash of some of their bytes. It saves decoding, since most
+ * AMQP methods repeat the same exchange names and routing keys.
  */
 const texts: (string | undefined)[] = new Array(TEXTS_CACHED).fill(undefined)
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -36,7 +37,7 @@ export class FieldReader {
     return this.#at
   }
 
-  /** Throws if there are more bytes. */
+  /** Throws AmqpError 501 if unread bytes follow the last field. */
   finish(): void {
     if (this.#at !== this.#end) throw new AmqpError(501, `${this.#end - this.#at} bytes follow the last field`)
   }
@@ -63,7 +64,7 @@ export class FieldReader {
     return this.#bytes.subarray(first, first + length)
   }
 
-  /** Bytes that are not UTF-8 are escaped (byte-text.ts). */
+  /** Reads an AMQP short string. Bytes that are not UTF-8 are escaped (byte-text.ts). */
   shortstr(): string {
     const length = this.octet()
     if (length === 0) return ''
@@ -73,7 +74,7 @@ export class FieldReader {
     if (cached !== undefined && cached.length === length && this.#isAt(cached, first)) return cached
     const text = this.#bytes.toString('utf8', first, this.#at)
     if (text.includes('\ufffd') || hasEscapes(text)) return textOfBytes(this.#bytes.subarray(first, this.#at))
-    // Only ASCII strings are cached.
+    // Only ASCII strings are cached, since a lookup compares the cached characters directly with the input bytes.
     if (text.length === length) texts[slot] = text
     return text
   }
@@ -105,8 +106,8 @@ export class FieldReader {
   }
 
   /**
-   * The types are those of RabbitMQ's errata to AMQP 0-9-1. RabbitMQ also reads the specification's `L`, but not its
-   * `U`.
+   * Reads one value of a table or array, with its type tag. The tags are those of RabbitMQ's errata to AMQP 0-9-1, plus
+   * the specification's `L` (64-bit integer). As in RabbitMQ, the specification's `U` is not accepted.
    */
   #value(depth: number): Value {
     const type = String.fromCharCode(this.octet())

@@ -1,4 +1,4 @@
-/** Encodes fields and tables into a growing buffer, which consecutive results share. */
+/** Encodes AMQP fields and tables into a growing buffer. Consecutive results of `take` are views of the same buffer. */
 import { bytesOfText, hasEscapes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
@@ -35,7 +35,7 @@ export class FieldWriter {
     return taken
   }
 
-  /** Truncates the pending bytes to this size. */
+  /** Discards all but the first `size` bytes that were written since the last `take`. */
   undo(size: number): void {
     this.#at = this.#start + size
   }
@@ -92,7 +92,7 @@ export class FieldWriter {
     this.#at += 1 + length
   }
 
-  /** Fields that are undefined are left out. */
+  /** Writes an AMQP field table with its length prefix. Fields that are undefined are left out. */
   table(table: Table): void {
     this.long(0)
     const from = this.size
@@ -110,7 +110,7 @@ export class FieldWriter {
     }
   }
 
-  /** Writes the type and the value. */
+  /** Writes one value of a table or array, preceded by its type tag. */
   value(value: Value): void {
     switch (typeof value) {
       case 'string':
@@ -135,7 +135,7 @@ export class FieldWriter {
     }
     if (value instanceof Date) {
       this.#type('T')
-      // Times before 1970 cannot be encoded.
+      // An AMQP timestamp is unsigned, so a time before 1970 is written as 0.
       return this.longlong(Math.max(0, Math.floor(value.getTime() / 1000) || 0))
     }
     if (value instanceof Decimal) {

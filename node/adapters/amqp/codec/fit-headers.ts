@@ -6,16 +6,16 @@
 import { editHeaders, headerSizes } from './properties.ts'
 
 /**
- * The size limit for the list of omitted names. With the list and all other properties, a message fits the smallest
- * frame.
+ * The size limit for the header `x-omitted-headers`, which lists the names of omitted headers. With this list and all
+ * properties other than headers, a message still fits the smallest frame that a client may negotiate.
  */
 const NAMES_BYTES_MAX = 900
-/** The bytes that each name in the list takes for its type tag and its length. */
+/** The bytes that each name in the header `x-omitted-headers` takes for its type tag and its length. */
 const NAME_OVERHEAD_BYTES = 5
-/** The size of the two added headers without the names in the list, rounded up. */
+/** The size of the headers `x-omitted-headers` and `x-omitted-header-count` without the listed names, rounded up. */
 const NOTICE_BYTES = 64
 
-/** Returns properties of at most `bytesMax` bytes. */
+/** Returns the encoded properties, reduced to at most `bytesMax` bytes by omitting the largest headers. */
 export function fitHeaders(properties: Uint8Array, bytesMax: number): Uint8Array {
   if (properties.length <= bytesMax) return properties
   const omitted: Record<string, undefined> = Object.create(null)

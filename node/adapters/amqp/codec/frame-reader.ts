@@ -10,7 +10,10 @@ export const FrameType = { method: 1, header: 2, body: 3, heartbeat: 8 } as cons
 /** The bytes of a frame in addition to its payload. */
 export const FRAME_OVERHEAD_BYTES = HEADER_BYTES + 1
 
-/** Returns false to postpone the frame. No frame follows until `resume`, which repeats the postponed one. */
+/**
+ * Receives each complete frame, and returns false to postpone it. No frame follows until `resume`, which repeats the
+ * postponed one.
+ */
 export type OnFrame = (type: number, channel: number, payload: Uint8Array) => boolean
 
 export class FrameReader {
@@ -24,7 +27,7 @@ export class FrameReader {
   #needed = HEADER_BYTES
   #isHeld = false
 
-  /** Payloads are views of the chunks passed to `push`, not copies. */
+  /** The payloads that `onFrame` gets are views of the received bytes, not copies. */
   constructor(frameMax: number, onFrame: OnFrame) {
     this.frameMax = frameMax
     this.#onFrame = onFrame
@@ -35,7 +38,10 @@ export class FrameReader {
     return this.#isHeld
   }
 
-  /** Throws AmqpError for malformed frames, and any error of `onFrame`. The reader is unusable afterwards. */
+  /**
+   * Adds bytes from the socket, and passes each complete frame to `onFrame`. Throws AmqpError for malformed frames, and
+   * any error of `onFrame`. The reader is unusable after an error.
+   */
   push(chunk: Uint8Array): void {
     this.#parts.push(chunk)
     this.#partBytes += chunk.length
@@ -57,7 +63,9 @@ export class FrameReader {
     this.#parts = this.#partBytes === 0 ? [] : [bytes.subarray(rest)]
   }
 
-  /** Returns the offset of the first frame that is incomplete or postponed. */
+  /**
+   * Passes the complete frames in `bytes` to `onFrame`. Returns the offset of the first incomplete or postponed frame.
+   */
   #readFrames(bytes: Uint8Array): number {
     let at = 0
     for (;;) {

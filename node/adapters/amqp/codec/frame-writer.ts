@@ -28,7 +28,10 @@ export class FrameWriter {
     return this.#partBytes + this.#fields.size
   }
 
-  /** Writes nothing if it throws, for example for a string that is too long. */
+  /**
+   * Buffers the frames of a method, and of its message if it has one. Buffers nothing if it throws, for example for a
+   * string that is too long.
+   */
   method(channel: number, method: Method, content?: Content): void {
     const fields = this.#fields
     const before = fields.size
@@ -87,7 +90,9 @@ export class FrameWriter {
     fields.octet(FRAME_END)
   }
 
-  /** Returns the offset of the payload, for `#end`. */
+  /**
+   * Writes a frame header with a placeholder for the size. Returns the payload's offset, from which `#end` computes it.
+   */
   #begin(type: number, channel: number): number {
     const fields = this.#fields
     fields.octet(type)
@@ -101,7 +106,9 @@ export class FrameWriter {
     this.#fields.octet(FRAME_END)
   }
 
-  /** Moves the bytes of the field writer to the list of parts. */
+  /**
+   * Moves the bytes encoded so far to the list of output buffers, so that a large body can follow them without a copy.
+   */
   #cut(): void {
     if (this.#fields.size === 0) return
     const part = this.#fields.take()

@@ -142,7 +142,9 @@ export function readField(reader: FieldReader, type: FieldType): unknown {
   }
 }
 
-/** Writes a field of any type but `bit`. Undefined is zero, or empty. */
+/**
+ * Writes a method field of any type but `bit`. An undefined value is written as zero, or as an empty string or table.
+ */
 export function writeField(writer: FieldWriter, type: FieldType, value: unknown): void {
   switch (type) {
     case 'octet':

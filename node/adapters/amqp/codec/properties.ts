@@ -12,7 +12,7 @@ import type { FieldType, Properties, Value } from './types.ts'
 const list = Object.entries(propertyTable).map(([name, type], index) => {
   return { name: name as keyof Properties, type: type as FieldType, flag: 1 << (15 - index) }
 })
-/** The lowest flag says that more flags follow. No known property needs further flags. */
+/** The lowest bit of the property flags, which says that another word of flags follows. No known property needs one. */
 const MORE_FLAGS = 1
 
 /** The bytes of a message without properties. */
@@ -20,7 +20,10 @@ export const noProperties = new Uint8Array(2)
 
 const writer = new FieldWriter()
 
-/** Throws AmqpError. `onTypeL` is as for FieldReader. */
+/**
+ * Decodes a message's properties. `onTypeL` is called with the offset of each type tag `L` in the headers (see
+ * `withPortableLongs`). Throws AmqpError.
+ */
 export function readProperties(bytes: Uint8Array, onTypeL?: (position: number) => void): Properties {
   const reader = new FieldReader(bytes, onTypeL)
   const flags = readFlags(reader)
@@ -54,7 +57,7 @@ export function headerSizes(bytes: Uint8Array): Map<string, number> {
   return sizes
 }
 
-/** Properties that are undefined are left out. */
+/** Encodes a message's properties. Those that are undefined are left out. */
 export function writeProperties(properties: Properties): Uint8Array {
   return editProperties(noProperties, properties)
 }

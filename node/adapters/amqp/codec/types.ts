@@ -6,7 +6,10 @@ import type { methodTable, propertyTable } from './specification.ts'
 
 /** A number with a fixed number of decimal places: `new Decimal(1999, 2)` is 19.99. */
 export class Decimal {
-  /** The 32 bits as an unsigned number. Stored bindings of headers exchanges use this form. */
+  /**
+   * The decimal's digits without the point, as an unsigned 32-bit number, although AMQP means them as signed. Stored
+   * bindings of headers exchanges use this form.
+   */
   readonly digits: number
   readonly places: number
 
@@ -65,7 +68,7 @@ export type Properties = {
 
 /** The message that follows a content-bearing method. */
 export interface Content {
-  /** Flags and values, as they are sent (properties.ts). */
+  /** The message's encoded properties, as on the wire: the flags, and then the values (properties.ts). */
   readonly properties: Uint8Array
   readonly body: Uint8Array
 }

@@ -6,13 +6,14 @@ import { createContext, Script } from 'node:vm'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
 
-// An expression is expanded into alternatives. Each is a string of literal characters and of the following markers.
+// A regular expression is expanded into the alternatives that it can match, as `a(b|c)` into `ab` and `ac`. Each
+// alternative is a string of literal characters and of the following markers for anchors and wildcards.
 const START = '\u0001'
 const END = '\u0002'
 const ANY_CHAR = '\u0003'
 const ANY_TEXT = '\u0004'
 const SOME_TEXT = '\u0005'
-/** The marker for anything that word patterns cannot express. */
+/** Marks a part of a regular expression, such as a character class, that patterns with `*` and `#` cannot express. */
 const OTHER = '\u0006'
 
 const ALTERNATIVES_MAX = 200
@@ -31,9 +32,9 @@ const scope = createContext()
 
 export class Expression {
   readonly source: string
-  /** Word patterns that match only what the expression matches. */
+  /** The regular expression as patterns with the wildcards `*` and `#`. They may match fewer names, but never more. */
   readonly patterns: readonly string[]
-  /** Whether the patterns match all that the expression matches. */
+  /** Whether `patterns` match every name that the regular expression matches. */
   readonly isExact: boolean
   /** Every name that the expression matches begins with one of these prefixes. */
   readonly #prefixes: readonly string[]
@@ -75,7 +76,7 @@ export class Expression {
   }
 }
 
-/** RabbitMQ matches bytes, not characters. */
+/** Converts a string to one character for each UTF-8 byte, since RabbitMQ's regular expressions match bytes. */
 function bytesOf(text: string): string {
   return Buffer.from(text).toString('latin1')
 }
@@ -100,7 +101,8 @@ function expand(stack: string[]): string[] {
       continue
     }
     let atoms = atomsOf(token, stack)
-    // After a character of several bytes, a quantifier applies only to the last byte.
+    // RabbitMQ matches bytes, so a quantifier after a multi-byte character repeats only its last byte. No pattern can
+    // express that.
     if (/^(?:[*+?]|\{\d.)/.test(stack.at(-1) ?? ''))
       atoms = repeated(/\P{ASCII}/u.test(token) ? [OTHER] : atoms, stack.pop()!)
     if (open.length * atoms.length > ALTERNATIVES_MAX) atoms = [OTHER]
@@ -126,9 +128,9 @@ function repeated(atoms: string[], [quantifier]: string): string[] {
 }
 
 /**
- * Converts one alternative to a word pattern, or returns undefined if it has no equivalent. A wildcard within a word
- * becomes whole words, and `.` becomes a literal dot. Both conversions match fewer names, so the pattern is then not
- * exact.
+ * Converts one alternative of a regular expression to a pattern with `*` and `#`, or returns undefined if it has no
+ * equivalent. A wildcard within a word becomes whole words, and `.` becomes a literal dot. Both conversions match fewer
+ * names, so the pattern is then not exact.
  */
 function patternOf(alternative: string): { readonly pattern: string; readonly isExact: boolean } | undefined {
   const head = alternative[0] === START ? alternative.slice(1) : ANY_TEXT + alternative

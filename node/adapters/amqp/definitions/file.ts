@@ -5,7 +5,7 @@ import { ROOT_HOST } from '../../../../wire/model/virtual-host.ts'
 import type { Table } from '../codec/types.ts'
 
 const flag = (usual: boolean) => z.preprocess(booleanOf, z.boolean().default(usual))
-/** Older versions write an empty map as an empty list. */
+/** The schema of a map, such as a queue's arguments. Older RabbitMQ versions write an empty map as an empty list. */
 const table = z.preprocess(
   (value) => (value == null || (Array.isArray(value) && value.length === 0) ? {} : value),
   z.record(z.string(), z.unknown()),
@@ -106,7 +106,9 @@ export interface RabbitFile {
   readonly hosts: readonly FileHost[]
   readonly users: readonly FileUser[]
   readonly globalParameters: Parsed['global_parameters']
-  /** The names of lists that RabbitMQ's format does not have. */
+  /**
+   * The names of the file's top-level lists that are not part of RabbitMQ's format. They are reported as not imported.
+   */
   readonly unknownSections: readonly string[]
 }
 

@@ -5,7 +5,10 @@ import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from './expression.ts'
 import type { FileHost } from './file.ts'
 
-/** The dead letters of all virtual hosts may end in this queue. */
+/**
+ * The cluster's shared dead-letter queue. It may hold messages of all virtual hosts, so a user who is restricted to
+ * some of them must not get access to it.
+ */
 export const DEAD_LETTERS = 'meshmq.dead-letters'
 
 /** An item of the file that is not imported, or only in part. */
@@ -13,7 +16,7 @@ export interface Omission {
   /** The kind of item, such as `queue` or `policy`. */
   readonly kind: string
   readonly name: string
-  /** Absent for items of the whole broker. */
+  /** The item's virtual host. Absent for items of the whole broker, such as users. */
   readonly vhost?: string
   readonly reason: string
 }

@@ -17,11 +17,14 @@ const BUILT_IN = Object.keys(builtInExchanges)
 /** What one permission allows in one virtual host. */
 interface Grant {
   readonly host: Host
-  /** Patterns of full names. */
+  /** The allowed patterns, over the cluster's names (with the virtual host's prefix). */
   readonly patterns: readonly string[]
   /** The full names of the file's queues and exchanges that are allowed. */
   readonly names: readonly string[]
-  /** The full names that the patterns match, but that a topic permission restricts. */
+  /**
+   * The exchanges, by their full names, that are denied although the patterns match them. RabbitMQ restricts their
+   * routing keys with a topic permission, which meshmq cannot express.
+   */
   readonly denied: readonly string[]
   /** Whether the patterns match all that RabbitMQ allows. */
   readonly isExact: boolean
@@ -75,7 +78,7 @@ function grantsIn(host: Host, user: string) {
   const permission = host.file.permissions.findLast((each) => each.user === user)
   if (permission === undefined) return undefined
   const omit = (reason: string) => host.omit('permissions of', user, reason)
-  // The empty expression allows nothing.
+  // RabbitMQ treats an empty regular expression as `^$`, which allows nothing.
   const expressionOf = (source: string) => host.expression(source || '^$')
   const [configure, write, read] = [permission.configure, permission.write, permission.read].map(expressionOf) as [
     Expression,
@@ -84,7 +87,7 @@ function grantsIn(host: Host, user: string) {
   ]
   const exchanges = host.file.exchanges.map(({ name }) => name).filter(Boolean)
   const names = [...host.file.queues.map(({ name }) => name), ...exchanges]
-  // Nobody can configure the built-in exchanges.
+  // The built-in exchanges need only write and read, since nobody can configure them.
   const usable = read.filter(write.filter([...configure.filter(names), ...BUILT_IN]))
   const writable = write.filter([...exchanges, ...BUILT_IN])
   let queues = grantOf(host, [configure, write, read], usable)
@@ -140,7 +143,8 @@ function grantOf(host: Host, expressions: readonly Expression[], names: readonly
   const lists = expressions.map(({ patterns }) => patterns)
   const local = lists.reduce(intersect)
   const patterns = local.flatMap((pattern) => host.fullPattern(pattern) ?? [])
-  // The intersection of the expressions' patterns loses no name if it has all patterns of one exact expression.
+  // The grant is exact if one of the regular expressions was converted to patterns without loss, and the intersection
+  // with the other expressions has kept all of those patterns.
   const isWhole = (each: Expression) => each.isExact && each.patterns.every((pattern) => local.includes(pattern))
   const isExact = patterns.length === local.length && expressions.some(isWhole)
   return { host, patterns, names: names.map((name) => host.namespace.fullName(name)), denied: [], isExact }
@@ -174,8 +178,8 @@ interface Combined {
 }
 
 /**
- * Joins the grants of all virtual hosts, and denies the other virtual hosts that the wildcards granted in `/` would
- * match.
+ * Merges a user's grants of one permission in all virtual hosts. A wildcard that is granted in `/` would also match the
+ * names in other virtual hosts, so those that the user may not use are denied.
  */
 function combine(user: string, permission: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))

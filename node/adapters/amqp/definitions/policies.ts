@@ -16,7 +16,10 @@ import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
 import { setsRetention } from './stream-policies.ts'
 import { settingsOf } from './topology.ts'
 
-/** The policy keys for which the lowest value wins. Each key is the name of a queue argument without its `x-`. */
+/**
+ * The policy keys for which the lowest value among queue argument, policy and operator policy applies. Each key is the
+ * name of a queue argument without its `x-`.
+ */
 const LIMITS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'delivery-limit']
 const KEYS = [...LIMITS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key']
 /** Keys that tune replication and storage, which no client can observe. */
@@ -48,8 +51,9 @@ export interface Overrides {
 }
 
 /**
- * `queues` has the settings of all queues of the virtual host by their full names, in the cluster and in the file. If
- * `hasRoom` is false, no policy becomes an override by pattern.
+ * Translates a virtual host's policies to overrides. `queues` has the settings of all its queues by their full names,
+ * in the cluster and in the file. If `hasRoom` is false (the cluster's limit of overrides would be exceeded), no policy
+ * becomes an override by pattern.
  */
 export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueSettings>, hasRoom: boolean): Overrides {
   const names = [...queues.keys()].map((name) => host.namespace.localName(name))
@@ -90,7 +94,10 @@ export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueS
   return { byPattern, byName, unlimited }
 }
 
-/** Reports the keys that are not supported. Returns nothing if the policy is not for queues. */
+/**
+ * Converts a policy's definition to queue arguments, and reports the keys that are not supported. Returns a list with
+ * that policy, or an empty list if the policy is not for queues.
+ */
 function readPolicy(host: Host, kind: Policy['kind'], policy: FilePolicy, names: readonly string[]): Policy[] {
   const omit = (reason: string) => host.omit(kind, policy.name, reason)
   const isForQueues = TARGETS.includes(policy['apply-to'])
@@ -146,7 +153,7 @@ function merge(declared: Table, policy: Table, operator: Table): Table {
   const merged: Record<string, Value> = { ...policy, ...operator, ...declared }
   for (const name of LIMITS.map((key) => `x-${key}`)) {
     const values = [declared[name], policy[name], operator[name]].filter((each) => each !== undefined).map(Number)
-    // A negative delivery limit means none.
+    // A negative delivery limit means unlimited, so it is ignored when the lowest value is chosen.
     const bounds = values.filter((each) => each >= 0)
     if (bounds.length > 0) merged[name] = Math.min(...bounds)
   }
@@ -182,7 +189,8 @@ function patternsOf(
   const keys = (some: readonly string[]) => some.map((name) => `'${name.slice(2)}'`).join(', ')
   const others = names.filter((name) => !PATTERN_ARGUMENTS.includes(name))
   let obstacle: string | undefined
-  // Without its dead-letter exchange, a TTL would drop the messages that it expires.
+  // A policy with a dead-letter exchange gets no override by pattern. Such an override would carry the TTL without the
+  // exchange, and so drop the expired messages.
   if (others.length === names.length || hasDeadLetterExchange(policy)) {
     obstacle = `an override for ${keys(others)} would replace their own arguments`
   } else if (policy['apply-to'].endsWith('_queues')) obstacle = 'an override cannot select a queue type'

@@ -23,8 +23,8 @@ export function setsRetention(policy: FilePolicy, key: string): boolean {
 }
 
 /**
- * As in RabbitMQ, a policy takes precedence over a stream's argument. If both a policy and an operator policy apply,
- * the lower limit wins.
+ * Sets the retention of the virtual host's new streams from its policies. As in RabbitMQ, a policy takes precedence
+ * over a stream's argument. If both a policy and an operator policy apply, the lower limit wins.
  */
 export function applyStreamPolicies(host: Host, { streams, newStreams }: Topology): void {
   const { namespace, file } = host

@@ -134,7 +134,7 @@ export class Topology {
   #addBinding({ namespace }: Host, binding: FileHost['bindings'][number]): string | undefined {
     const { source, destination, destination_type: type } = binding
     const isHashed = this.exchanges.get(namespace.fullName(source))?.kind === 'consistent-hash'
-    // RabbitMQ accepts a weight with a sign.
+    // The key of a binding to a consistent-hash exchange is its weight, which RabbitMQ also accepts with a leading `+`.
     const key = isHashed ? binding.routing_key.replace(/^\+/, '') : binding.routing_key
     // The default exchange already routes to each queue by its name, and accepts no other binding.
     if (source === '')

@@ -17,7 +17,7 @@ import { translateUsers } from './users.ts'
 export { isRabbitFile, readRabbitFile } from './file.ts'
 export type { Omission } from './host.ts'
 
-/** Global parameters that only describe the old cluster. */
+/** RabbitMQ's global parameters that only describe the old cluster. They are skipped without being reported. */
 const CLUSTER_LABELS = ['cluster_name', 'cluster_tags', 'internal_cluster_id', 'imported_definition_hash_value']
 
 export interface Translation {
@@ -27,8 +27,8 @@ export interface Translation {
 }
 
 /**
- * `current` has the definitions of the cluster that is to import the result. With `keepsOpen`, no user is created.
- * Throws MeshError Validation.
+ * Translates a parsed RabbitMQ file to definitions for the cluster whose present definitions are `current`. With
+ * `keepsOpen` no user is created, so that the cluster keeps its anonymous access. Throws MeshError Validation.
  */
 export async function translate(file: RabbitFile, current: Definitions, keepsOpen: boolean): Promise<Translation> {
   const omissions: Omission[] = []
@@ -90,9 +90,9 @@ function isAccepted({ name, isListed }: FileHost, existing: readonly string[], o
 }
 
 /**
- * Translates the policies of a virtual host, and adds the resulting overrides by pattern, with the overrides for their
- * exceptions, to `taken`. If those would exceed the cluster's limit of overrides, the policies are translated without
- * patterns instead.
+ * Translates the policies of a virtual host within the cluster's limit of overrides. `taken` has the patterns and queue
+ * names whose overrides count toward that limit. It gains the new patterns, and the queues that they match but that
+ * need other settings. If those do not fit, the policies are translated without patterns instead.
  */
 function translateWithin(
   taken: Set<string>,

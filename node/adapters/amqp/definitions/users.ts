@@ -125,9 +125,9 @@ function digestOf({ password, password_hash: hash, hashing_algorithm: hashing }:
 }
 
 /**
- * The wildcards of an existing user also match the names of new virtual hosts. A user from an earlier import gets
- * exactly what the file grants in the new virtual hosts. Any other user was created by the operator, so it is not
- * changed, and only reported.
+ * Returns an existing user with its permissions adjusted to the new virtual hosts, whose names its wildcards would also
+ * match. A user from an earlier import gets exactly what the file grants there. Any other user was created by the
+ * operator, so it is only reported, and the result is undefined.
  */
 function changesForNewHosts(
   known: User,

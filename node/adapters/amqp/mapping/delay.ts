@@ -21,7 +21,9 @@ export function delayOf(value: Value): number | undefined {
   )
 }
 
-/** Consumers get the negated delay, as with RabbitMQ's plugin. So a republished message is not delayed again. */
+/**
+ * Negates the header `x-delay` for consumers, as RabbitMQ's plugin does. So a republished message is not delayed again.
+ */
 export function withElapsedDelay(properties: Uint8Array, delayMs: number): Uint8Array {
   return editHeaders(properties, { [DELAY_HEADER]: -delayMs })
 }

@@ -31,7 +31,7 @@ export function originOf(
   const { topic } = row
   // A message that was sent directly to the queue has the queue's name as its topic.
   const { exchange = topic === queue ? '' : TOPICS_EXCHANGE } = row
-  // On the exchange '', the routing key is the full name of a queue.
+  // On the default exchange, the routing key is the full name of a queue, so the virtual host's prefix is removed.
   if (exchange === '') return { exchange, routingKey: host.localName(topic) }
   return { exchange: host.localExchange(exchange), routingKey: topic }
 }

@@ -31,7 +31,10 @@ export const hashedProperties = [
   { argument: 'timestamp', property: 'timestamp', header: 'x-property-timestamp' },
 ] as const
 
-/** Throws AmqpError 406 for an unknown type or an invalid argument. Unknown arguments are ignored. */
+/**
+ * Converts an `exchange.declare` to the cluster's exchange settings. Throws AmqpError 406 for an unknown type or an
+ * invalid argument. Unknown arguments are ignored.
+ */
 export function readExchange(host: Namespace, exchange: string, declaration: ExchangeDeclaration): ExchangeSettings {
   const { type, durable, autoDelete, internal, arguments: table } = declaration
   const invalid = (argument: string, problem: string) =>
@@ -63,7 +66,10 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
   return { ...settings, hashHeader: hashed.header }
 }
 
-/** Reverses `readExchange`, for the arguments that declarations must agree on. */
+/**
+ * Converts the cluster's exchange settings back to an AMQP declaration, with the arguments that a redeclaration must
+ * match.
+ */
 function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
   const { kind, durable = true, autoDelete = false, internal = false, alternate, delayed } = settings
   const type = kind === 'consistent-hash' ? 'x-consistent-hash' : kind

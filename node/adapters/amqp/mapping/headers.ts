@@ -53,7 +53,7 @@ function fieldOf(value: unknown, depth: number): Value {
 
 function objectOf(value: object, depth: number): Value {
   if (value instanceof Uint8Array) return value
-  // AMQP has no times before 1970.
+  // An AMQP timestamp cannot hold a time before 1970, so such a date becomes an ISO string.
   if (value instanceof Date) return value.getTime() >= 0 ? value : (JSON.parse(jsonOf(value)) as string | null)
   if (depth >= DEPTH_MAX) return jsonOf(value)
   if (Array.isArray(value)) return Array.from(value, (each) => fieldOf(each, depth + 1))

@@ -45,9 +45,10 @@ function isEqual(a: Uint8Array, b: Uint8Array): boolean {
 function keptOf(host: Namespace, properties: Uint8Array): Uint8Array {
   const { contentType, contentEncoding, headers, correlationId, replyTo } = readProperties(properties)
   const values = headers && headersOf(headers)
-  // The SDK cannot decode a compressed body, so without a content type its handler gets the bytes.
+  // If the body has a content encoding such as gzip, which the SDK cannot decode, its content type is not stored. An
+  // SDK handler then gets the raw bytes.
   const isPlain = contentEncoding === undefined || plainEncodings.has(contentEncoding.toLowerCase())
-  // `protocolPartsOf` expects the AMQP properties as the first field.
+  // The encoded AMQP properties must be the first field of the stored properties, where `protocolPartsOf` reads them.
   const kept: Mutable<MessageProperties> & { [PROTOCOL]: Uint8Array } = { [PROTOCOL]: properties }
   if (contentType !== undefined && isPlain) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId

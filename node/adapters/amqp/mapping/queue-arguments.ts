@@ -28,9 +28,11 @@ interface Argument {
   readonly type?: QueueType
   /** True if streams accept the argument too. Streams reject all other arguments that have no `type`. */
   readonly isForStreams?: true
-  /** The argument is not compared with later declarations. */
+  /** True if a redeclaration of the queue may give this argument another value. */
   readonly isUncompared?: true
-  /** The value is stored although it is not compared, because consumers need it. */
+  /**
+   * True if the argument is stored with the queue although redeclarations need not match it, because consumers need it.
+   */
   readonly isKept?: true
 }
 
@@ -104,8 +106,8 @@ export function unknownArguments(table: Table): string[] {
 }
 
 /**
- * Throws AmqpError 406 if an argument has a bad value or is for queues of another type. For a stream, only the field
- * `amqp` of the result is used.
+ * Converts a `queue.declare` to the cluster's queue settings. Throws AmqpError 406 if an argument has a bad value or is
+ * for queues of another type. For a stream, only the field `amqp` of the result is used.
  */
 export function readDeclaration(host: Namespace, queue: string, method: Methods['queue.declare']): QueueSettings {
   const { durable, autoDelete, exclusive } = method
@@ -135,7 +137,7 @@ function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclar
         `invalid arg '${name}' for ${named(host, 'queue', queue)} of queue type ${type ?? 'classic'}`,
       )
     }
-    // `classic` is the default type.
+    // The default queue type `classic` is not stored, so that declarations with and without it are equivalent.
     const isUsual = name === 'x-queue-type' && value === 'classic'
     const isKept = argument.isKept ?? !argument.isUncompared
     if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? safeNumber(value) : (value as string)
@@ -183,8 +185,8 @@ function settingsOf(host: Namespace, declared: AmqpDeclaration): QueueSettings {
 }
 
 /**
- * A negative limit means none. A queue without a dead-letter exchange gets no default limit, because that would
- * silently drop messages, as it does in RabbitMQ.
+ * Converts `x-delivery-limit` to `maxAttempts`. A negative limit means none. A quorum queue gets RabbitMQ's default
+ * limit only if it has a dead-letter exchange, because the limit would otherwise silently drop messages.
  */
 function maxAttemptsOf(declared: AmqpDeclaration): number | undefined {
   const isLimited = isQuorum(declared) && declared['x-dead-letter-exchange'] !== undefined
@@ -237,8 +239,8 @@ export function checkEquivalence(
 }
 
 /**
- * Returns the settings that an AMQP declaration applies to a queue that another protocol has created. A setting that
- * the arguments only imply is included only if the queue has no value for it.
+ * Returns the settings that an AMQP declaration applies to a queue that another protocol has created. If the arguments
+ * do not name `overflow` or `maxAttempts`, RabbitMQ's default for it applies only if the queue has no value yet.
  */
 export function chosenSettings(current: QueueSettings, wanted: QueueSettings): QueueSettings {
   const named = Object.keys(wanted.amqp!).flatMap((name) => knownArguments[name]?.setting ?? [])

@@ -7,7 +7,8 @@ import { AmqpError } from '../codec/errors.ts'
 import type { Value } from '../codec/types.ts'
 
 /**
- * Returns the cluster's form of a key, which must not contain NUL. Throws AmqpError 406 if escapes make it too long.
+ * Returns the cluster's form of a routing key, in which NUL is escaped. Throws AmqpError 406 if the escapes make the
+ * key too long.
  */
 export function encodeKey(key: string): string {
   const encoded = key.includes('\0') ? key.replaceAll('\0', escapeByte(0)) : key

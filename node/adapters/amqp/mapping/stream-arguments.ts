@@ -47,7 +47,10 @@ export interface StreamConsumerArguments {
   readonly filter: ((content: Content) => boolean) | undefined
 }
 
-/** `what` names the stream for errors, and an interval counts back from `nowMs`. Throws AmqpError 406. */
+/**
+ * Parses a stream consumer's start position and filter from the arguments of `basic.consume`. `what` names the stream
+ * for errors, and a start such as `7D` counts back from `nowMs`. Throws AmqpError 406.
+ */
 export function readStreamConsumer(what: string, table: Table, nowMs: number): StreamConsumerArguments {
   const invalid = (name: string, why: string) => new AmqpError(406, `invalid arg '${name}' for ${what}${why}`)
   if (table['x-priority'] !== undefined) throw invalid('x-priority', ' of queue type stream')

@@ -3,7 +3,7 @@ import type { Logger } from '../../../logging/logger.ts'
 import type { Table } from '../codec/types.ts'
 import { unknownArguments } from './queue-arguments.ts'
 
-/** The limit of logged names, since clients can send any number of them. */
+/** The most distinct unsupported queue arguments that are logged and remembered, since clients can send any number. */
 const NAMES_MAX = 100
 
 export class UnknownArguments {

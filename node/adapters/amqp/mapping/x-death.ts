@@ -31,7 +31,7 @@ export function withDeadLetterRecords(
   const others = previous.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
   const first = headers['x-first-death-reason'] === undefined ? deathHeadersOf('first', oldest) : {}
-  // A dead-letter routing key replaces all of the publisher's keys.
+  // A dead-letter routing key replaces all of the publisher's routing keys, so the header `CC` is then removed.
   const died = deaths.find(({ isFirst }) => isFirst)
   const hasNewKey = died !== undefined && (died.topic ?? died.queue) !== topic
   const kept = hasNewKey ? { CC: undefined } : {}

@@ -12,7 +12,9 @@ export class AckTimeouts<Delivery extends object> {
   readonly #open: () => Iterable<Delivery>
   readonly #exceeded: (timeoutMs: number) => void
   readonly #deadlines = new WeakMap<Delivery, Deadline>()
-  /** The time of the next check. */
+  /**
+   * When the deliveries are next checked for an exceeded acknowledgement timeout; infinity if no check is scheduled.
+   */
   #nextMs = Number.POSITIVE_INFINITY
   #cancelTimer = () => {}
 

@@ -22,7 +22,9 @@ export function sourceOf(
   }
 }
 
-/** Each queue is bound to the default exchange by its name, and these bindings cannot change. Throws AmqpError 403. */
+/**
+ * Throws AmqpError 403 for the default exchange. Each queue is bound to it by its name, and clients cannot change that.
+ */
 export function checkNotDefault(exchange: string): void {
   if (exchange === '') throw new AmqpError(403, 'operation not permitted on the default exchange')
 }

@@ -4,9 +4,11 @@ import type { Method } from '../codec/types.ts'
 export class Confirms {
   readonly #send: (method: Method) => void
   #last = 0
-  /** The lowest publish number without a result. */
+  /** The lowest sequence number of a publish on this channel that the cluster has neither stored nor rejected yet. */
   #firstPending = 1
-  /** The publish numbers that have a result, but that `#firstPending` has not passed yet. */
+  /**
+   * The sequence numbers, from `#firstPending` on, of the publishes that the cluster has already stored or rejected.
+   */
   readonly #ahead = new Set<number>()
   /** Stored publishes that are not confirmed to the client yet. */
   #stored: number[] = []
@@ -21,7 +23,7 @@ export class Confirms {
   }
 
   store(publish: number): void {
-    // All results of one frame arrive synchronously, before this microtask runs.
+    // The cluster's results for one frame arrive synchronously, so a flush in a microtask can confirm them together.
     if (this.#stored.length === 0) queueMicrotask(() => this.#flush())
     this.#stored.push(publish)
     this.#ahead.add(publish)
