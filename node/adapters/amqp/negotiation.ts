@@ -38,10 +38,10 @@ export interface NegotiationCallbacks {
   connect(login: Login, name: string): Promise<Client>
   /** Opens the virtual host for the user. Throws AmqpError 530. */
   openVirtualHost(name: string, user: string): Namespace
-  /** Reads nothing more until `resume`. */
+  /** Stops reading from the socket while the login is checked, until `resume`. */
   pause(): void
   resume(): void
-  /** Both sides use these limits from now on. An interval of 0 disables heartbeats. */
+  /** Called when the frame size and the heartbeat interval are agreed. An interval of 0 disables heartbeats. */
   tuned(limits: { readonly frameMax: number; readonly heartbeatSeconds: number }): void
   agreed(agreement: Agreement): void
   failed(error: unknown): void
@@ -70,7 +70,7 @@ export class Negotiation {
     this.#callbacks.send(startMethod(this.#callbacks.serverProperties))
   }
 
-  /** Throws AmqpError. */
+  /** Handles the client's next handshake method. Throws AmqpError if it is out of order or its values are rejected. */
   receive(method: Method): void {
     if (method.name !== this.#expected) {
       throw new AmqpError(503, `expected '${this.#expected}', got '${method.name}'`)
@@ -99,7 +99,8 @@ export class Negotiation {
   #rejectLogin(error: unknown, mechanism: string): void {
     const isWrong = error instanceof MeshError && error.code === 'Unauthorized'
     if (!isWrong) return this.#callbacks.failed(error)
-    // A client without `authentication_failure_close` treats `connection.close` during the login as a protocol error.
+    // A client without the capability `authentication_failure_close` treats `connection.close` during the login as a
+    // protocol error, so its socket is just closed.
     if (!this.#can('authentication_failure_close')) return this.#callbacks.disconnect()
     const text = `Login was refused using authentication mechanism ${mechanism}`
     this.#callbacks.failed(new AmqpError(403, text, { cause: error }))
@@ -148,7 +149,7 @@ export class Negotiation {
   }
 }
 
-/** The first method of a connection. */
+/** Builds `connection.start`, with which the node begins the handshake. */
 export function startMethod(serverProperties: Table): Method {
   const [mechanisms, locales] = [Buffer.from(MECHANISMS), Buffer.from('en_US')]
   return { name: 'connection.start', versionMajor: 0, versionMinor: 9, serverProperties, mechanisms, locales }

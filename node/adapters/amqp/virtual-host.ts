@@ -3,7 +3,10 @@ import { isConfinedToHosts, mayUseHost, Namespace, ROOT_HOST } from '../../../wi
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
 
-/** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
+/**
+ * Returns the virtual host's namespace. Throws AmqpError 530 if there is no such virtual host, or the user has no
+ * permission in it.
+ */
 export function openVirtualHost(
   { publicFacts, access }: Pick<AdapterHost, 'publicFacts' | 'access'>,
   name: string,
@@ -12,7 +15,7 @@ export function openVirtualHost(
 ): Namespace {
   // The set of prefixes is looked up at each call, since the replica replaces it when it installs a checkpoint.
   const prefixes = { has: (prefix: string) => publicFacts.prefixes.has(prefix) }
-  // Some clients parse a URL that ends in `/` as the empty virtual host.
+  // The empty name means `/`, since some clients parse a URL that ends in `/` as the empty virtual host.
   const host = new Namespace(name === '' ? ROOT_HOST : name, prefixes)
   if (!host.exists) throw new AmqpError(530, `vhost ${name} not found`)
   const permissions = access.permissionsOf(user)

@@ -52,7 +52,9 @@ class KafkaHandler implements ProtocolHandler {
     void connection.ended.then(() => this.#connections.delete(connection))
   }
 
-  /** Kafka's protocol has no error that a server can send before the client's first request. */
+  /**
+   * A rejected connection gets no bytes: Kafka has no error that a server can send before the client's first request.
+   */
   encodeRejection(): string {
     return ''
   }

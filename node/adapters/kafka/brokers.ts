@@ -44,9 +44,10 @@ export class Brokers {
   }
 
   /**
-   * Nodes with the same address count as one broker, because KafkaJS merges brokers that share an address, and then
-   * silently drops the records for all but one of them. The broker's id is the number of the node that advertised the
-   * address first, even while that node is down. So a rolling restart changes no broker id.
+   * The nodes that have advertised a Kafka address, each with its broker. Nodes with the same address count as one
+   * broker, because KafkaJS merges brokers that share an address, and then silently drops the records for all but one
+   * of them. The broker's id is the number of the node that advertised the address first, even while that node is down.
+   * So a rolling restart changes no broker id.
    */
   get replicas(): ReplicaNode[] {
     const brokers = new Map<string, Broker>()
@@ -102,7 +103,10 @@ export class Brokers {
   }
 }
 
-/** Chooses a subject's broker by rendezvous hashing, so the loss of a broker moves only that broker's subjects. */
+/**
+ * Chooses the broker that leads a partition or coordinates a group, named by `subject`. With rendezvous hashing, the
+ * loss of a broker moves only that broker's subjects.
+ */
 export function brokerFor(brokers: readonly Broker[], subject: string): Broker | undefined {
   let [best, bestScore] = [undefined as Broker | undefined, -1]
   for (const broker of brokers) {

@@ -22,7 +22,7 @@ import type { Handler, RequestContext, Services } from './request-context.ts'
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024
 /** The size limit of a request before the login, if the cluster requires a login. */
 const LOGIN_BYTES_MAX = 64 * 1024
-/** A larger request waits for the node's budget of large bodies before it is read. */
+/** A request above this size is read only when it fits into the node's memory budget for large bodies. */
 const LARGE_BYTES = 2 * 1024 * 1024
 /**
  * The requests that may exceed `LARGE_BYTES`. Of these, only a large Produce is served. The others get an error
@@ -53,7 +53,9 @@ export class KafkaConnection {
   readonly #stop = new AbortController()
   #raw: RawClient | undefined
   #clientId = ''
-  /** Resolves when the last request has been answered. */
+  /**
+   * Resolves when all requests so far have been answered. Each response is chained to it, which keeps them in order.
+   */
   #answered: Promise<void> = Promise.resolve()
   #pending = 0
   /** True while the current request blocks the next one, until it calls `admitNext` or is answered. */

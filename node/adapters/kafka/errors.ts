@@ -79,7 +79,10 @@ export interface Failure {
   readonly errorMessage: string
 }
 
-/** Maps the cluster's errors that a request expects to Kafka's codes. `otherwise` must be a retriable code. */
+/**
+ * Maps the cluster's error codes to Kafka's, for one kind of request. `otherwise` applies to unlisted errors and to
+ * unknown outcomes, and must be a code that clients retry.
+ */
 export type Translation = { readonly [Error in ErrorCode | 'otherwise']?: Code }
 
 /** Converts a KafkaError or a MeshError to the error fields of a response. Rethrows any other error. */

@@ -46,7 +46,10 @@ export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   EndTxn: endTxn,
 }
 
-/** Produce is advertised from version 0, as Kafka does. Otherwise older librdkafka stops compressing. */
+/**
+ * The APIs and versions that ApiVersions advertises. Produce is listed from version 0, as Kafka does, because older
+ * librdkafka otherwise stops compressing.
+ */
 export const apiKeys: NonNullable<Response<'ApiVersions'>['apiKeys']> = Object.values(apis).map(
   ({ key, from, to }) => ({
     apiKey: key,

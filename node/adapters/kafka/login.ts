@@ -6,11 +6,13 @@ import type { Request, Response } from './codec/types.ts'
 import { Code, ProtocolError } from './errors.ts'
 
 const MECHANISM = 'PLAIN'
-/** The SDK's error messages begin with the node's URL, which is hidden from a client that has not logged in. */
+/**
+ * Matches the node's URL at the start of the SDK's error messages. It is removed for a client that has not logged in.
+ */
 const URL_PREFIX = /^\w+:\/\/\S*: /
 
 export class ConnectionLogin {
-  /** Undefined until the login has succeeded. */
+  /** The connection's SDK client. Undefined until the login has succeeded. */
   client: Client | undefined
   /** After version 0 of SaslHandshake, the next frame is the SASL token without a request header. */
   expectsBareToken = false

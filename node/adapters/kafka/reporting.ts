@@ -42,7 +42,10 @@ export function auditRejection({ host, raw, api }: RequestContext, subject: stri
   host.auditOf(raw.session)?.rejected({ action: actions[api] ?? api, subject, isRoutine: !(api in actions) }, code)
 }
 
-/** Awaits a change, and audits its KafkaError. A denied permission was already audited where it was checked. */
+/**
+ * Awaits an administrative change. If it fails with a KafkaError, writes the rejection to the audit log, except for a
+ * denied permission, which was already audited where it was checked.
+ */
 export async function audited<T>(context: RequestContext, subject: string, change: Promise<T>): Promise<T> {
   try {
     return await change

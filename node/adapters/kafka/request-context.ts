@@ -20,7 +20,8 @@ export interface RequestContext extends Services {
   readonly version: number
   readonly clientId: string
   /**
-   * Whether the request holds a part of the node's budget of large bodies. If so, it must not wait for other clients.
+   * Whether the request is so large that it holds a part of the node's memory budget for large bodies. It must then not
+   * wait for other clients, as a JoinGroup would, since it would hold that memory meanwhile.
    */
   readonly isLarge: boolean
   /** The IP address of the client. */
@@ -42,7 +43,9 @@ export interface RequestContext extends Services {
   admitNext(): void
 }
 
-/** A handler that returns undefined sends no response. A handler that throws closes the connection. */
+/**
+ * Serves one kind of Kafka request. If it returns undefined, no response is sent. If it throws, the connection closes.
+ */
 export type Handler<Name extends ApiName> = (
   request: Request<Name>,
   context: RequestContext,

@@ -6,7 +6,10 @@ import { codeOf, permittedGroup, send } from './groups/commands.ts'
 import { commit, commitErrors, findAll } from './groups/offsets.ts'
 import type { Handler, RequestContext } from './request-context.ts'
 
-/** `fencedFrom`: the first version of the request whose clients know PRODUCER_FENCED. */
+/**
+ * Returns the Kafka error codes for a request about a transaction. A fenced producer gets PRODUCER_FENCED from the
+ * request version `fencedFrom` on, and INVALID_PRODUCER_EPOCH in older versions.
+ */
 function translationFor({ version }: RequestContext, fencedFrom: number): Translation {
   return {
     Fenced: version >= fencedFrom ? Code.producerFenced : Code.invalidProducerEpoch,
@@ -39,7 +42,7 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   return { producerEpoch: -1, ...(await attempt(init, translationFor(context, 4))) }
 }
 
-/** If one partition cannot be added, none is. */
+/** Adds partitions to a producer's transaction. If one partition cannot be added, none is. */
 export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request, context) => {
   const { v3AndBelowTransactionalId: name, v3AndBelowProducerId: producer, v3AndBelowProducerEpoch: epoch } = request
   const requested = request.v3AndBelowTopics.map((topic) => {

@@ -9,7 +9,7 @@ export type Args = readonly Buffer[]
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i
 const ID = /^(\d{1,20})(?:-(\d{1,20}))?$/
-/** No keyword, number or id is longer. */
+/** The longest argument that is parsed as a keyword, number or entry id. No valid one is longer. */
 const WORD_BYTES_MAX = 64
 
 const invalidId = error('Invalid stream ID specified as stream command argument')
@@ -25,7 +25,9 @@ function textOf(arg: Uint8Array | undefined): string {
   return text
 }
 
-/** `arity` counts the name of the command too. A negative one is a minimum. */
+/**
+ * Whether a command has the right number of arguments. `arity` counts its name too, and a negative one is a minimum.
+ */
 export function hasArity(args: Args, arity: number): boolean {
   return arity > 0 ? args.length === arity : args.length >= -arity
 }
@@ -48,7 +50,7 @@ export function integer(arg: Buffer | undefined, problem?: ErrorReply): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(required(arg), problem)), Number.MAX_SAFE_INTEGER))
 }
 
-/** Reads seconds, and returns milliseconds. 0 means no limit. */
+/** Parses a blocking command's timeout in seconds, and returns milliseconds. 0 means no limit. */
 export function timeoutMs(arg: Buffer): number {
   const text = textOf(arg)
   const ms = Math.ceil(1000 * Number(text))

@@ -51,12 +51,12 @@ export interface Connection {
 export interface QueuedCommands {
   readonly requests: Request[]
   bytes: number
-  /** A command was rejected, so EXEC fails. */
+  /** True if a command was rejected while it was being queued after MULTI, so that EXEC fails. */
   isAborted: boolean
 }
 
 export interface Request {
-  /** Undefined if the adapter does not have this command. */
+  /** The definition of the requested command. Undefined if the adapter does not have this command. */
   readonly command: Command | undefined
   readonly args: Args
   readonly bytes: number
@@ -82,11 +82,11 @@ export interface ListChanges {
   readonly pushed: Record<ListEnd, PushedElement[]>
 }
 
-/** Collects the operations of commands (execution/planner.ts). */
+/** What a Redis command uses to add its operations and conditions to the next pipeline (execution/planner.ts). */
 export interface Plan {
   readonly connection: Connection
   readonly reads: Reads
-  /** Blocking commands do not wait in a transaction. */
+  /** True if the commands are those of an EXEC. Blocking commands then do not wait. */
   readonly isTransaction: boolean
   /** For how long the command has been blocked before this attempt. */
   readonly waitedMs: number
@@ -96,7 +96,10 @@ export interface Plan {
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
-  /** Call it if the command reads the stream's entries without a group (stream-registrations.ts). */
+  /**
+   * Call it if the command reads a stream without a group. The connection then registers as a reader, so that the
+   * cluster refuses changes that would make the stream unreadable for Redis (stream-registrations.ts).
+   */
   registerReader(name: string): void
   /**
    * Predicts the key's content at the moment when the command runs. It adds a condition to the plan, so that the
@@ -105,14 +108,15 @@ export interface Plan {
   current(name: string): Promise<Current>
   /**
    * Returns the elements that earlier commands of the transaction push to the list or remove from it. Call it before
-   * reading the list from the replica. If an earlier command changes the list in another way, this ends the plan.
+   * reading the list from the replica. If an earlier command changes the list in another way, this throws: the current
+   * command is then left for the next pipeline, or its EXEC fails.
    */
   earlierChanges(name: string): ListChanges
   /** Adds a condition for the machine to check. If the condition is not met, the commands are planned again. */
   require(condition: Condition): void
   /**
    * Merges the following requests for the same command into the current one, for as long as they pass the test, and
-   * returns their arguments. The answer must have a reply for each of them.
+   * returns their arguments. The current command must then reply once for each of them too.
    */
   mergeFollowing(test: (args: Args) => boolean): Args[]
 }
@@ -129,7 +133,8 @@ interface CommandInfo {
 export const writing = { keys: [1, 1], flags: ['write'] } as const
 
 /**
- * A command that adds operations to a plan. It may be planned several times, so `plan` must have no other side effect.
+ * A command on keys, whose `plan` adds operations to a pipeline. It is planned again after a conflict with another
+ * writer, so `plan` must have no other side effect.
  */
 export interface PlannedCommand extends CommandInfo {
   readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>

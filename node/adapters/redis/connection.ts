@@ -61,7 +61,7 @@ export class RedisConnection implements Connection {
   readonly #writer = new ReplyWriter()
   readonly #address: string | undefined
   readonly #executor: Executor
-  /** Is aborted to end blocked commands. */
+  /** Aborted when the client's input ends or the connection closes, to end blocking commands such as BLPOP. */
   readonly #stop = new AbortController()
   /** Is aborted to stop waiting for the client to read its replies. */
   readonly #stopWriting = new AbortController()
@@ -69,7 +69,7 @@ export class RedisConnection implements Connection {
   readonly #requests = new RequestQueue()
   /** The loop that runs the requests. Undefined while there are none. */
   #running: Promise<void> | undefined
-  /** Once this is set, no further request is started. */
+  /** True once the connection is closing, for example after QUIT. No further request is then started. */
   #isClosing = false
   /** The error for malformed input. It is sent after the replies to the requests before that input. */
   #problem: ErrorReply | undefined
@@ -185,7 +185,8 @@ export class RedisConnection implements Connection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.services.host
     if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
-    // An earlier request may block for a long time, and the large request must not hold the budget during that time.
+    // A large request is not read while earlier requests run. They may block for a long time, during which it would
+    // hold a share of the node's memory budget.
     if (this.#running !== undefined) return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
       largeBodies.onFreed(() => this.#readOn())
@@ -222,7 +223,10 @@ export class RedisConnection implements Connection {
     this.#running ??= this.#run()
   }
 
-  /** Requests that arrived before the client closed its socket still take effect, up to the first one that may block. */
+  /**
+   * Runs the queued requests in order until none is left. Requests that arrived before the client closed its socket
+   * still take effect, up to the first one that may block.
+   */
   async #run(): Promise<void> {
     // Yield once, so that the reader queues all requests of the current chunk and they can share a pipeline.
     await undefined

@@ -8,8 +8,8 @@ export function error(text: string): ErrorReply {
 }
 
 /**
- * An error that only meshmq has. It discards a whole transaction, because the client does not expect a single command
- * to fail for this reason.
+ * An error reply for a cause that Redis does not have, such as a limit of meshmq. It discards a whole transaction,
+ * because the client does not expect a single command to fail for this reason.
  */
 export class Refusal extends ErrorReply {}
 

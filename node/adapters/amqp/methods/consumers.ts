@@ -102,12 +102,12 @@ export class Consumers {
   async limit({ prefetchSize, prefetchCount, global }: Methods['basic.qos']): Promise<Method> {
     if (prefetchSize !== 0) throw new AmqpError(540, `prefetch_size!=0 (${prefetchSize})`)
     if (!global) this.#prefetch = prefetchCount
-    // As in RabbitMQ, a limit for each consumer lifts an earlier limit of the channel.
+    // As in RabbitMQ, setting a per-consumer prefetch removes an earlier prefetch limit for the whole channel.
     if (global || this.#isLimited) await this.#limitChannel(global ? prefetchCount : 0)
     return { name: 'basic.qos-ok' }
   }
 
-  /** `queue` is the resolved name, since the method may leave it empty. */
+  /** Serves `basic.consume`. `queue` is the method's queue name, or the last declared queue if that name was empty. */
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
     if (this.#consumers.has(consumerTag) || this.#streamConsumers.has(consumerTag))
@@ -142,7 +142,7 @@ export class Consumers {
     return { name: 'basic.consume-ok', consumerTag }
   }
 
-  /** The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
+  /** Serves `basic.cancel`. The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
   async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
     this.#streamConsumers.get(consumerTag)?.close()
     this.#streamConsumers.delete(consumerTag)
@@ -160,10 +160,10 @@ export class Consumers {
       throw ofQueue(this.#context.host, error, queue)
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
-    // The queue may have been deleted since.
+    // The queue may have been deleted since the message was received. It then counts as empty.
     const found = this.#view.queueInfo(name) ?? { ready: 0 }
-    // If the client has disconnected, the message is not acknowledged. It stays in flight until the channel closes, so
-    // that the client's later methods do not get it again.
+    // With `no-ack`, a message for a client that has disconnected is not acknowledged. It stays in flight until the
+    // channel closes, so that a later `basic.get` of that client does not get it again.
     const taken = this.#take(delivery, noAck && this.#context.isConnected, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(this.#context.host, delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))
@@ -223,7 +223,7 @@ export class Consumers {
       },
     })
     await consumer.begin().catch((error: unknown) => {
-      // The stream was deleted meanwhile, and perhaps created again.
+      // `NotFound` and `Precondition` mean that the stream was deleted meanwhile, and perhaps created again.
       throw hasCode(error, 'NotFound') || hasCode(error, 'Precondition') ? notFound(host, 'queue', queue) : error
     })
     this.#streamConsumers.set(consumerTag, consumer)
@@ -237,7 +237,8 @@ export class Consumers {
   async #awaitSettings(queue: string): Promise<QueueSettings | StreamCounts> {
     const name = this.#context.host.fullName(queue)
     if (this.#services.publicFacts.kindOf(name) !== 'queue') return await this.#awaitQueue(queue)
-    // The user may just have got the permission through another node.
+    // The queue exists but is hidden from the user. Catch up, since the user may just have got the permission through
+    // another node.
     await this.#services.cluster.catchUp()
     return this.#view.queueInfo(name) ?? {}
   }
@@ -324,7 +325,10 @@ export class Consumers {
     this.#context.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
   }
 
-  /** The queue was deleted, or the session was lost. A lost session also closes the connection. */
+  /**
+   * Called when the cluster has ended a consumer. If its queue was deleted, the client is told with `basic.cancel`. A
+   * lost session closes the whole connection instead.
+   */
   #cancelled(consumerTag: string, { code }: MeshError): void {
     if (this.#replies.isQueue(this.#consumers.get(consumerTag)?.queue)) this.#replies.close()
     if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#context.supportsCancelNotify) return

@@ -97,7 +97,7 @@ export class Exchanges {
     })
   }
 
-  /** Throws AmqpError 404 if there is no such exchange. */
+  /** Returns the exchange's settings, by a linearizable read. Throws AmqpError 404 if there is no such exchange. */
   async #find(exchange: string): Promise<ExchangeSettings> {
     return (await this.#raw
       .query('exchange', { name: this.#host.fullName(exchange), consistent: true })

@@ -4,7 +4,9 @@
  */
 import type { Content } from '../codec/types.ts'
 
-/** Returns whether the requester has accepted the reply. */
+/**
+ * Delivers a direct reply to a requester on this node. Returns false if the reply must go through its queue instead.
+ */
 type Accept = (reply: Content) => boolean
 
 export class LocalReplies {
@@ -22,7 +24,10 @@ export class LocalReplies {
     return () => void this.#requesters.delete(address)
   }
 
-  /** Returns false if the reply must go through the requester's queue. */
+  /**
+   * Delivers a direct reply if its requester is on this node and `user` may send to it. Returns false if the reply must
+   * go through the requester's queue instead.
+   */
   pass(user: string, address: string, reply: Content): boolean {
     const accept = this.#requesters.get(address)
     return accept !== undefined && this.#mayReply(user, address) && accept(reply)

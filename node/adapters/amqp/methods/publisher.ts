@@ -30,7 +30,7 @@ export interface Publication {
   readonly method: Methods['basic.publish']
   /** The message as the client sent it. */
   readonly content: Content
-  /** The message as consumers get it. */
+  /** The message as consumers get it, after edits such as removing the header `BCC`. */
   readonly forwarded: Content
   /** The routing key, and the keys in the headers `CC` and `BCC`. */
   readonly keys: readonly string[]
@@ -40,7 +40,7 @@ export interface Publication {
 }
 
 const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
-/** The maximum number of exchanges that a channel remembers in `#known`. */
+/** The most exchanges that a channel remembers as checked. Every publish to any other exchange is synchronous. */
 const KNOWN_MAX = 1_000
 
 export class Publisher {
@@ -55,7 +55,7 @@ export class Publisher {
    * headers.
    */
   #known = new Map<string, boolean>([['', false]])
-  /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
+  /** The first failure of a publish outside confirm mode. The client is told about it only when the channel closes. */
   #loss: MeshError | undefined
 
   constructor(
@@ -85,8 +85,8 @@ export class Publisher {
   }
 
   /**
-   * Call it when exchanges or bindings may have changed. The next publish to each exchange is then synchronous again,
-   * like the first one.
+   * Forgets which exchanges the channel has checked, after exchanges or bindings may have changed. The next publish to
+   * each exchange then holds back later methods again, as the first one does.
    */
   forgetExchanges(): void {
     if (this.#known.size > 1) this.#known = new Map([['', false]])
@@ -156,7 +156,8 @@ export class Publisher {
   }
 
   /**
-   * Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect.
+   * Called when the channel closes. Throws AmqpError if a publish without a confirm has failed, since
+   * `channel.close-ok` would tell the client that it has taken effect.
    */
   checkNoneLost(): void {
     if (this.#loss === undefined) return
@@ -237,13 +238,16 @@ export class Publisher {
     return this.#publicFacts.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
   }
 
-  /** Whether this is a stream of `/`. */
+  /** Whether the connection is in the virtual host `/`, and this queue name refers to a stream. */
   #isStream(queue: string): boolean {
     const { host } = this.#context
     return host.prefix === undefined && this.#publicFacts.kindOf(host.fullName(queue)) === 'stream'
   }
 
-  /** The headers of the message, and those of its properties that an exchange hashes. */
+  /**
+   * Returns the headers by which exchanges route the message: its own, plus one for each property (such as the message
+   * id) that a consistent-hash exchange hashes.
+   */
   #routedHeaders({ headers, content }: Publication): Table {
     const hashed = hashedProperties.filter(({ header }) => this.#publicFacts.hashesHeader(header))
     if (hashed.length === 0) return headers
@@ -303,7 +307,10 @@ function queuesDestination(host: Namespace, names: readonly string[]): string {
   return exchangeDestination({ exchange: '', keys: names.map((name) => host.fullName(name)) })
 }
 
-/** The cluster did not store the message, but a retry may succeed. */
+/**
+ * Whether a publish has failed for a reason that may pass, so that it gets a `basic.nack` and the channel stays open.
+ * After a timeout or a lost connection, the message may have been stored nevertheless.
+ */
 function isTemporary(error: unknown): error is MeshError {
   return error instanceof MeshError && temporary.includes(error.code)
 }

@@ -111,7 +111,8 @@ export class Queues {
     const purged = await this.#raw
       .command({ type: 'purgeQueue', queue: this.#host.fullName(queue) })
       .catch((error: unknown) => {
-        // The permission `manage` allows a purge, but does not show the stream in the session's view.
+        // Whether the name is a stream is looked up in the public facts. A user with only the permission `manage` may
+        // purge, but does not see the stream in the session's view.
         throw hasCode(error, 'NotFound') && this.#publicFacts.kindOf(this.#host.fullName(queue)) === 'stream'
           ? notForStreams(this.#host, 'queue.purge', queue)
           : ofQueue(this.#host, error, queue)
@@ -140,7 +141,7 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** As in RabbitMQ, `if-unused` has no effect on a stream. */
+  /** Serves `queue.delete` for a stream. As in RabbitMQ, `if-unused` has no effect on a stream. */
   async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
     await this.#raw
       .command({ type: 'deleteStream', stream: this.#host.fullName(queue), ifEmpty })
@@ -176,7 +177,9 @@ export class Queues {
     })
   }
 
-  /** Applies the arguments to a queue that another protocol has created. */
+  /**
+   * Applies the arguments of a `queue.declare` to an existing queue, if a client of another protocol has created it.
+   */
   async #join(name: string, wanted: QueueSettings): Promise<void> {
     const current = this.#publicFacts.version >= SHARING_VERSION ? this.#view.queueInfo(name) : undefined
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
@@ -222,7 +225,10 @@ export class Queues {
     )
   }
 
-  /** The counts reflect all earlier methods of the connection. Throws AmqpError 404 or 405. */
+  /**
+   * Returns the queue's ready messages and consumers, as of after all earlier methods of the connection. Throws
+   * AmqpError 404 if the queue is missing, and 405 if it is exclusive to another connection.
+   */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
     // The replica's counts are preferred, because the command `countQueue` counts before messages are dispatched to

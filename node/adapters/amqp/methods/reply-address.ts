@@ -12,7 +12,10 @@ import type { LocalReplies } from './local-replies.ts'
 
 export const REPLY_TO = 'amq.rabbitmq.reply-to'
 
-/** The queue's expiry, milliseconds. It applies only if the consumer was never created. */
+/**
+ * How long a reply queue may be unused before it expires, milliseconds. This matters only if its consumer was never
+ * created, since the queue is otherwise deleted with the consumer.
+ */
 const UNUSED_MS = 60_000
 
 /** Whether the name is a generated reply address. */
@@ -51,12 +54,15 @@ export class ReplyAddress {
     return address
   }
 
-  /** Passes replies from this node to `take`. If `take` returns false, the reply goes through the queue. */
+  /**
+   * Starts passing direct replies from responders on this node to `take`. If `take` returns false, the reply goes
+   * through the reply queue.
+   */
   begin(take: (reply: Content) => boolean): void {
     this.#stop = this.#localReplies.register(this.#host.fullName(this.#address!), take)
   }
 
-  /** The consumer has ended, which deletes the queue. */
+  /** Forgets the reply address after its consumer has ended. The cluster deletes the reply queue with that consumer. */
   close(): void {
     this.#stop()
     this.#address = undefined

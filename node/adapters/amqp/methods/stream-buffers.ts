@@ -11,11 +11,14 @@ export interface BufferHolder {
 }
 
 export class StreamBuffers {
-  /** The size of each holder's buffer. The least recently used comes first. */
+  /** The bytes of unsent messages that each stream consumer buffers. The least recently used buffer comes first. */
   readonly #sizes = new Map<BufferHolder, number>()
   #bytes = 0
 
-  /** Call it whenever the holder has filled or used its buffer. */
+  /**
+   * Records the size of a stream consumer's buffer, and marks it as recently used. Evicts the least recently used
+   * buffers if the node's limit would be exceeded. Call it whenever the consumer has filled or used its buffer.
+   */
   keep(holder: BufferHolder, bytes: number): void {
     this.release(holder)
     for (const oldest of this.#sizes.keys()) {

@@ -17,19 +17,24 @@ import type { BufferHolder, StreamBuffers } from './stream-buffers.ts'
 import type { StreamMessage, StreamReader } from './stream-reader.ts'
 import type { StreamRegistration } from './stream-registration.ts'
 
-/** Each stream consumer has a pending query, and a session may have only a limited number of pending queries. */
+/**
+ * The most stream consumers of one connection. Each has a pending query, and a session may have only a limited number
+ * of pending queries.
+ */
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
 /** How often a consumer that cannot be sent messages checks that its stream still exists, milliseconds. */
 const CHECK_MS = 1_000
 /** How long `basic.consume` waits for the first messages if this node does not have them yet. */
 const OPEN_MS_MAX = 30_000
-/** The pause before a query is repeated. */
+/** The pause before a read of the stream is repeated after a retryable error, milliseconds. */
 const RETRY_MS = 250
 
 /** The stream consumers of each connection, by the connection's SDK client. */
 const consumersOf = new WeakMap<Client, Set<StreamConsumer>>()
 
-/** An unacknowledged delivery from a stream. Settling it in any way returns its credit, and changes nothing else. */
+/**
+ * An unacknowledged delivery from a stream. Settling it in any way frees its prefetch slot, and changes nothing else.
+ */
 export class StreamDelivery {
   readonly end: () => void
 
@@ -51,13 +56,13 @@ export class StreamConsumer implements BufferHolder {
   readonly #buffers: StreamBuffers
   readonly #arguments: StreamConsumerArguments
   readonly #callbacks: StreamConsumerCallbacks
-  /** How many more deliveries may be unacknowledged. */
+  /** The consumer's free prefetch slots: how many more messages may be sent before the client settles one. */
   #credit: number
   #page: readonly StreamMessage[] = []
   #taken = 0
   #isOver = false
   #awaitsDrain = false
-  /** Ends the current pause of `#run`. */
+  /** Wakes the consumer's delivery loop if it is waiting, for example for a free prefetch slot. */
   #wake = () => {}
 
   constructor(
@@ -155,7 +160,10 @@ export class StreamConsumer implements BufferHolder {
     }
   }
 
-  /** Whether the client has credit and keeps up. If not, the consumer is woken when that changes. */
+  /**
+   * Whether the consumer has a free prefetch slot and the socket is not congested. If not, the delivery loop is woken
+   * when that changes.
+   */
   #maySend(): boolean {
     if (this.#credit <= 0 || this.#context.isClosing) return false
     if (!this.#context.isCongested) return true
@@ -163,7 +171,7 @@ export class StreamConsumer implements BufferHolder {
     return false
   }
 
-  /** Delivers buffered messages. */
+  /** Sends the buffered messages that pass the consumer's filter, while the prefetch and the socket allow it. */
   #deliverSome(): void {
     const context = this.#context
     const { filter } = this.#arguments

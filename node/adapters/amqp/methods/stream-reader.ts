@@ -1,4 +1,4 @@
-/** Reads the pages of a stream for one consumer. */
+/** Reads a stream for one AMQP consumer, in pages (one batch of messages per read). */
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { CursorPage } from '../../../../wire/frames/partition-page.ts'
 import { allDeadLetterRecords } from '../../../../wire/message/dead-letter-history.ts'
@@ -14,7 +14,7 @@ import { AmqpError } from '../codec/errors.ts'
 import { hasCode } from '../errors.ts'
 import type { StreamStart } from '../mapping/stream-arguments.ts'
 
-/** How long the node may hold a read while there are no messages. */
+/** How long a read of the stream waits for new messages before it returns none, milliseconds. */
 const WAIT_MS = 2_000
 
 /** The memory that a message takes in addition to its bytes. */
@@ -66,7 +66,7 @@ export class StreamReader {
     return this.#pageBytes
   }
 
-  /** Makes `next` return these messages again, which are the end of the last page. */
+  /** Moves the offsets back, so that `next` reads these messages again. They are the unsent rest of the last page. */
   rewind(messages: readonly StreamMessage[]): void {
     const offsets = [...this.#offsets]
     for (const { offset, partition = 0 } of messages) offsets[partition] = Math.min(offsets[partition]!, offset)
@@ -147,7 +147,7 @@ export class StreamReader {
     }
     this.#offsets = offsets
     this.#pageBytes = bytes.length + MESSAGE_OVERHEAD_BYTES * rows.length
-    // AMQP has no form for the tombstones of a store.
+    // A store's tombstones (empty messages that mark deleted keys) are left out, since AMQP cannot express them.
     return page.isAtEnd === undefined ? messages : messages.filter(({ row }) => row.message.length > 0)
   }
 

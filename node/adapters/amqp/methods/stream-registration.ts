@@ -35,7 +35,7 @@ export function streamRegistration(
       await raw.command({ type: 'addStreamReader', stream, reader, name })
     },
     remove() {
-      // The registration also ends with the session.
+      // A failure to unregister is ignored, since the registration also ends with the session.
       if (isAdded) raw.command({ type: 'removeStreamReader', reader }).catch(() => {})
       isAdded = false
     },

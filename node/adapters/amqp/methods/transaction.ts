@@ -30,7 +30,10 @@ export class AmqpTransaction {
     this.#budget = budget
   }
 
-  /** Throws AmqpError 406 if the message exceeds a limit. */
+  /**
+   * Buffers a publish until the commit. Throws AmqpError 406 if the transaction would then have too many messages or
+   * bytes, or the connection's open transactions would exceed their memory budget.
+   */
   publish(publication: Publication): void {
     const { bytes, content, forwarded } = publication
     // The header `BCC` is buffered too, although it is not part of the stored message.
@@ -79,7 +82,10 @@ export class AmqpTransaction {
     this.#budget.add(-this.#reset())
   }
 
-  /** Counts only messages and acknowledgements. The commit checks the exact size of the frame. */
+  /**
+   * Throws AmqpError 406 if the transaction, with `moreBytes` added, cannot fit into one frame. The estimate counts
+   * only messages and acknowledgements; the commit checks the exact size.
+   */
   #checkSize(moreBytes: number): void {
     const bytes = this.#messageBytes + moreBytes + acksSize(this.#acks)
     if (bytes > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)

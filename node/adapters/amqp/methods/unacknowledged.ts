@@ -43,7 +43,7 @@ export class Unacknowledged<Delivery> {
     return taken
   }
 
-  /** Restores entries that `take` has removed. */
+  /** Makes deliveries unacknowledged again, after the transaction that settled them was rolled back. */
   putBack(taken: readonly Tagged<Delivery>[]): void {
     if (taken.length > 0) this.#open = new Map([...this.#open, ...taken].sort(([a], [b]) => a - b))
   }

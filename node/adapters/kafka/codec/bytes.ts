@@ -7,7 +7,7 @@ export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-/** Every method throws DecodeError if it would read past the end of the bytes. */
+/** Reads Kafka's primitive types from a buffer. Every method throws DecodeError if it would read past the end. */
 export class ByteReader {
   readonly bytes: Buffer
   at = 0
@@ -36,7 +36,7 @@ export class ByteReader {
     return this.bytes.readIntBE(this.skip(size), size)
   }
 
-  /** A number beyond 2^53 is rounded. */
+  /** Reads a signed 64-bit integer. A value beyond 2^53 is rounded. */
   int64(): number {
     return this.int(4) * TWO_32 + this.bytes.readUInt32BE(this.skip(4))
   }

@@ -15,11 +15,13 @@ export class FrameReader {
   readonly #onFrame: (frame: Buffer) => boolean
   #chunks: Buffer[] = []
   #buffered = 0
-  /** The size of the frame that has been admitted. */
+  /** The size of the frame that is being received, once it has passed the size limit and the memory budget. */
   #size: number | undefined
   #isHeld = false
 
-  /** `onFrame` returns false to get the frame again after `resume`. */
+  /**
+   * `onFrame` gets each complete frame. If it returns false, reading stops, and it gets the frame again after `resume`.
+   */
   constructor(limits: FrameLimits, onFrame: (frame: Buffer) => boolean) {
     this.#limits = limits
     this.#onFrame = onFrame

@@ -11,7 +11,10 @@ const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { k
  * most Kafka groups.
  */
 const ELEMENTS_MAX = 10_000
-/** Replaces `ELEMENTS_MAX` as the total for requests with a list in each topic or group, whose elements are cheap. */
+/**
+ * The most elements in all arrays of a request that has a list in each topic or group, such as DescribeConfigs. It is
+ * higher than for other requests, since these nested elements are cheap.
+ */
 const NESTED_ELEMENTS_MAX = 100_000
 const NESTED: readonly ApiName[] = [
   'CreateTopics',
@@ -38,7 +41,7 @@ export function layoutOf(name: ApiName, version: number): Layout {
   return { version, isFlexible: version >= flexibleFrom }
 }
 
-/** Returns only the header if the API or its version is not offered. Throws DecodeError. */
+/** Decodes a request frame. Returns only the header if the API or its version is not offered. Throws DecodeError. */
 export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
   const from = new ByteReader(frame)
   const [key, version, correlationId] = [from.int(2), from.int(2), from.int(4)]
@@ -51,7 +54,9 @@ export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
   return { key, version, correlationId, name, clientId, body: reader.read(apis[name].request) as Request<ApiName> }
 }
 
-/** Returns the parts of the frame, which begins with its size. */
+/**
+ * Encodes a response as the buffers of one size-prefixed frame. Record batches are separate buffers, and not copied.
+ */
 export function encodeResponse<Name extends ApiName>(
   name: Name,
   { version, correlationId }: Omit<RequestHeader, 'key'>,

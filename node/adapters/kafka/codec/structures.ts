@@ -2,7 +2,10 @@
 import { type ByteReader, type ByteWriter, DecodeError } from './bytes.ts'
 import { type Field, NO_UUID } from './types.ts'
 
-/** A longer string is truncated, because its length must fit into 15 bits. */
+/**
+ * The longest string of Kafka's protocol, whose length field has 15 bits. A longer string is rejected in a request, and
+ * truncated in a response.
+ */
 const STRING_BYTES_MAX = 32_767
 const SIZES = { int8: 1, int16: 2, int32: 4 } as const
 const NO_BYTES = Buffer.alloc(0)
@@ -44,7 +47,7 @@ function initialOf(field: Field): unknown {
   return field.initial === undefined ? emptyOf(field) : field.initial
 }
 
-/** Throws DecodeError. Bytes in the result are views of the input. */
+/** Decodes a request by its list of fields. Throws DecodeError. Byte fields in the result are views of the input. */
 export class StructureReader {
   readonly #from: ByteReader
   readonly #layout: Layout
@@ -111,7 +114,10 @@ export class StructureReader {
   }
 }
 
-/** Record batches are passed to `onRecords` instead of the writer, so that the caller can send them without a copy. */
+/**
+ * Encodes a response by its list of fields. Record batches are passed to `onRecords` instead of being written, so that
+ * the caller can send them without a copy.
+ */
 export class StructureWriter {
   readonly #out: ByteWriter
   readonly #layout: Layout

@@ -14,7 +14,10 @@ interface Scalars {
   records: Buffer
 }
 
-/** A field exists in the versions from `from` to `to`, by default in all. In other versions its value is `initial`. */
+/**
+ * A field of a request or response. It exists in the API versions from `from` to `to`, by default in all. In other
+ * versions it is decoded as `initial`.
+ */
 export interface Field {
   readonly name: string
   readonly type: keyof Scalars | readonly Field[]

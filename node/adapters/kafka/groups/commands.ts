@@ -10,7 +10,10 @@ import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
-/** A command whose JSON is within this size fits into a frame. A frame that is too large would end the session. */
+/**
+ * The size limit for the JSON of a Kafka group's command. It ensures that the command fits into a frame, since a frame
+ * that is too large would end the session.
+ */
 const COMMAND_BYTES_MAX = limits.smallMessageBytesMax
 
 export const groupErrors: Translation = {
@@ -43,8 +46,9 @@ export function permittedGroup(context: RequestContext, id: string, invalid: Cod
 }
 
 /**
- * Returns the group with all confirmed changes, or undefined if there is none. Throws like `permittedGroup`. The
- * permission is checked again after the wait, since the view would hide the group from a user who has lost it meanwhile.
+ * Returns the Kafka group after catching up with the leader, or undefined if there is none. Throws KafkaError if the id
+ * is invalid or forbidden. The permission is checked again after the wait, since the group would look missing to a user
+ * who has lost the permission meanwhile.
  */
 export async function currentGroup(
   context: RequestContext,
@@ -56,7 +60,7 @@ export async function currentGroup(
   return context.view.consumerGroup(permittedGroup(context, id, invalid))
 }
 
-/** Returns the group and member that a request names. Throws like `permittedGroup`. */
+/** Returns the group and member that a request names. Throws KafkaError if the group id is invalid or forbidden. */
 export function identityOf(
   context: RequestContext,
   request: { readonly groupId: string; readonly memberId: string; readonly groupInstanceId: string | null },

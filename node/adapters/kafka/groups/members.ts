@@ -142,8 +142,8 @@ function generationFor(
   const { generation: generationId, protocolType, protocol: protocolName, leader } = group
   const answer = { generationId, protocolType, protocolName, leader, memberId }
   if (leader !== memberId) return answer
-  // A static leader that has restarted must not compute assignments, because a stable group accepts none. Older
-  // versions have no field for this, so their client is told that it is not the leader.
+  // A leader with static membership that rejoins a stable group after a restart must not compute assignments, because
+  // the group accepts none. Versions of JoinGroup without `skipAssignment` tell the client that it is not the leader.
   const skipAssignment = group.state === 'stable'
   if (skipAssignment && version < SKIP_ASSIGNMENT_FROM) {
     return { ...answer, leader: previousLeader === memberId ? '' : previousLeader }

@@ -79,7 +79,8 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   const fetch = ({ groupId, topics }: Pick<Request<'OffsetFetch'>, 'groupId' | 'topics'>) =>
     attempt(async () => {
       const name = groupNameOf(groupId)
-      // A replica that lags could return an old offset or none, and the client would reread or skip records.
+      // The group is read after catching up with the leader. A replica that lags could return an old offset or none,
+      // and the client would reread or skip records.
       const group = name === undefined ? undefined : await currentGroup(context, groupId)
       const { view } = context
       const isUnstable = (stream: string, partition: number) =>
@@ -128,7 +129,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       await send(context, { type: 'deleteOffsets', group: name, generation, partitions: [...deleted.values()] })
       return { topics }
     },
-    // The group or a topic has changed since the replica was read, so the client must try again.
+    // `StaleGeneration` and `NotFound` mean that the group or a topic has changed since the replica was read. They map
+    // to a code that makes the client try again.
     { ...groupErrors, StaleGeneration: Code.coordinatorLoadInProgress, NotFound: Code.coordinatorLoadInProgress },
   )
 

@@ -14,7 +14,7 @@ import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record is larger. */
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
-/** The approximate size that a record adds to its message. */
+/** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
@@ -65,7 +65,8 @@ class Budget {
   }
 
   /**
-   * The bytes left. 0 once many bytes were discarded, so that a large record is not read in vain from every partition.
+   * The bytes that the response still has room for. It is 0 once the records that were read but did not fit exceed
+   * `RESPONSE_BYTES_MAX`, so that a large record is not read in vain from every partition.
    */
   get left(): number {
     return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
@@ -74,7 +75,10 @@ class Budget {
 
 /** Tells a waiting fetch which of its streams have changed. */
 class Changes {
-  /** How often each stream has changed. */
+  /**
+   * How often each stream has changed during this Fetch. A partition is read again only if its stream's count has
+   * risen.
+   */
   readonly counts = new Map<string, number>()
   readonly #signal: AbortSignal
   readonly #unwatch: (() => void)[]
@@ -204,7 +208,7 @@ class PartitionFetch {
   }
 
   async #read(budget: Budget): Promise<void> {
-    // The first record of a response is sent whatever its size.
+    // The first record of a response is sent whatever its size, so that a large record cannot block the consumer.
     const isFirst = budget.used === 0
     const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
     const { partition, partitionMaxBytes } = this.#wanted

@@ -18,7 +18,7 @@ const TIMEOUT_MS = 30_000
 const ZSTD_FROM_VERSION = 7
 /** Once a request has this many decompressed bytes, its further batches are refused, and the client retries them. */
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
-/** The approximate size that a message adds to the record's value. */
+/** The approximate bytes that a stored message needs beyond the record's value, for preallocating the buffer. */
 const MESSAGE_BYTES = 32
 /** After converting this many records and headers, a request yields to the event loop. */
 const ITEMS_PER_SLICE = 32_768
@@ -96,7 +96,10 @@ export const produce: Handler<'Produce'> = async (request, context) => {
   return undefined
 }
 
-/** If the user may publish to the topic, a Forbidden error means that the transactional id belongs to another user. */
+/**
+ * Returns the Kafka error codes for a Produce to this topic. If the user may publish to the topic, a Forbidden error
+ * can only mean that the transactional id belongs to another user.
+ */
 function errorsOf({ may }: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
   const name = transactionalId === null ? undefined : streamNameOf(topic)
   if (name === undefined || !may('publish', name)) return translation
@@ -132,8 +135,8 @@ async function store(
     throw new KafkaError(Code.transactionalIdAuthorizationFailed, 'a transactional batch needs a transactional id')
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
-  // Charge the request's budgets for the largest possible batch, and refund the excess after the conversion. A batch
-  // whose conversion fails may have cost that much.
+  // Charge the request's limits on decompressed bytes and on work per time slice for the largest possible batch, and
+  // refund the excess after the conversion. A batch whose conversion fails may have cost that much.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
   const frame = frameOf(batch, stream, partition, hasAppendTime, configs)

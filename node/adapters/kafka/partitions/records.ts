@@ -9,7 +9,10 @@ import { checkVisible } from '../topics/names.ts'
 
 export const READ_COMMITTED = 1
 
-/** The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh its metadata and retry. */
+/**
+ * Kafka's codes for errors while reading a partition. The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh
+ * its metadata and retry.
+ */
 export const readErrors: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
   NotFound: Code.unknownTopicOrPartition,
@@ -28,7 +31,7 @@ export function offsetsOf(context: RequestContext, { name, id }: StreamMetadata,
 export interface RecordVisitor {
   /** Called with all messages of one read, before their records are visited. */
   page?(messages: readonly OutgoingDelivery[]): void
-  /** Returns false to stop before this record. */
+  /** Called for each record, in offset order. Returns false to stop the read before this record. */
   record(offset: number, record: KafkaRecord): boolean
 }
 

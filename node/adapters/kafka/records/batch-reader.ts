@@ -14,7 +14,7 @@ import { decompress } from './compression.ts'
 import { type ProducedRecord, readField } from './message.ts'
 
 export const BATCH_HEADER_BYTES = 61
-/** The positions at which the size field and the checksum field end. */
+/** The byte positions in a record batch's header at which the size field and the checksum field end. */
 export const SIZE_END = 12
 export const CHECKSUM_END = 21
 export const MAGIC = 2
@@ -88,7 +88,8 @@ export class BatchReader {
       from.varint()
       const [key, value] = [readField(from), readField(from)]
       const headers = from.take(end - from.at)
-      // Count the headers. A count that exceeds the record's bytes is reported as malformed later.
+      // Count the record's headers toward the batch's limit. A count that exceeds the record's bytes is capped here,
+      // and reported as malformed when the headers are parsed.
       if (headers.length > 1) this.headers += Math.max(0, Math.min(new ByteReader(headers).varint(), headers.length))
       records.push({ key, value, headers, timestampMs, hasAppendTime })
     }

@@ -5,7 +5,10 @@ import { Attribute, BATCH_HEADER_BYTES, CHECKSUM_END, MAGIC, SIZE_END } from './
 import { type KafkaRecord, writeField } from './message.ts'
 
 const DELTA_MAX = 2 ** 31 - 1
-/** The control record of a commit: version 0 and type 1, then version 0 and coordinator epoch 0. */
+/**
+ * The control record that marks a transaction's commit. Its key is version 0 and type 1 (commit), and its value is
+ * version 0 and coordinator epoch 0.
+ */
 const COMMIT = { key: Buffer.of(0, 0, 0, 1), value: Buffer.alloc(6), headers: Buffer.of(0), hasAppendTime: false }
 
 interface OpenBatch {
@@ -91,7 +94,8 @@ export class BatchWriter {
     const { at, attributes, firstOffset, firstMs, lastOffset, latestMs, count } = this.#batch
     const bytes = this.#out.bytes.subarray(at, this.#out.at)
     this.#batch = undefined
-    // Leader epoch, producer and sequence are -1, but a control record must have a producer.
+    // The fill leaves the header's leader epoch, producer and sequence at -1 (none). A batch of control records must
+    // have a producer, so it gets the id 0 and the epoch 0.
     bytes.fill(0xff, 0, BATCH_HEADER_BYTES)
     if (attributes & Attribute.control) bytes.fill(0, 43, 53)
     writeInt64(bytes, 0, firstOffset)

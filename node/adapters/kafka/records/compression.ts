@@ -13,7 +13,10 @@ export const ZSTD = 4
 const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
 const ZSTD_MAGIC = 0xfd2fb528
-/** The library fzstd copies its whole window for each block. This bounds the bytes that it copies for one batch. */
+/**
+ * The most bytes that the fallback Zstandard library, fzstd, may copy for one batch. It copies its whole window for
+ * each block, so a small batch with many blocks could otherwise take very long.
+ */
 const ZSTD_MOVED_BYTES_MAX = 2 ** 31
 
 type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
@@ -28,7 +31,7 @@ const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
   (bytes) => nativeZstd?.(bytes, { maxOutputLength: INFLATED_BYTES_MAX }) ?? fromZstd(bytes),
 ]
 
-/** Throws KafkaError. */
+/** Decompresses a batch's records. Throws KafkaError for an unknown codec, corrupt data or too large a result. */
 export function decompress(codec: number, bytes: Buffer): Buffer {
   const inflate = codecs[codec]
   if (inflate === undefined) throw new KafkaError(Code.unsupportedCompressionType, `there is no compression ${codec}`)
@@ -98,7 +101,10 @@ function fromZstd(bytes: Buffer): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Skips one Zstandard frame, and returns the size of its window times the number of its blocks. */
+/**
+ * Skips one Zstandard frame. Returns the bytes that fzstd would copy for it: its window size times its number of
+ * blocks.
+ */
 function skipZstdFrame(from: ByteReader): number {
   const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
   if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')

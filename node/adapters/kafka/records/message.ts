@@ -26,11 +26,17 @@ const HAS_HEADERS = 4
 const FIXED_BYTES = 9
 
 const HASH_PREFIX = 'sha256:'
-/** The encoded properties of a record without headers or key bytes, except for the content of their field `kafka`. */
+/**
+ * A precomputed start of a message's encoded properties, for records that have no headers and whose key is a valid
+ * string or null. Only the flags and the timestamp follow it.
+ */
 const PROPERTIES_START = Buffer.from(
   encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
 )
-/** Offsets in `PROPERTIES_START`: that of the number of fields, and (`NAME_END`) that after the name `kafka`. */
+/**
+ * Offsets in the encoded properties of a Kafka message: that of their number of fields, and (`NAME_END`) the end of the
+ * field name `kafka`. They serve to recognize such a message without decoding it.
+ */
 const FIELD_COUNT_AT = 2
 const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 const NO_HEADERS = Buffer.of(0)
@@ -201,7 +207,10 @@ function checked(headers: Buffer): Buffer<ArrayBuffer> {
   return headers as Buffer<ArrayBuffer>
 }
 
-/** Whether this is a valid timestamp; -1 means "none". The bound keeps the timestamp deltas within a batch exact. */
+/**
+ * Whether a record may have this timestamp (-1 means "none"). The bound of ±2^51 keeps the differences between the
+ * timestamps of a batch exact.
+ */
 export function isTimestamp(ms: number): boolean {
   return Number.isInteger(ms) && Math.abs(ms) < 2 ** 51
 }

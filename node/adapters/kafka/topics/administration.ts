@@ -27,7 +27,10 @@ export type CreateTopic = (
   options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
 ) => Promise<void>
 
-/** Returns the function that creates topics for one request, which may attempt up to `limits.partitionsMax` topics. */
+/**
+ * Returns the function that creates topics for one request. To bound the request's work, that function rejects after
+ * `limits.partitionsMax` calls.
+ */
 export function topicCreator({ raw, host }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {

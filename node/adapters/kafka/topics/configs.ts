@@ -123,7 +123,8 @@ async function alter(
   }
   if (resourceName === '') throw new KafkaError(Code.invalidRequest, 'topics have no default configs to change')
   permittedName(context, resourceName, Code.invalidTopic)
-  // Kafka reports an invalid config before a missing topic.
+  // The changes are first validated against empty configs, since Kafka reports an invalid config before a missing
+  // topic.
   change({})
   await context.catchUp()
   for (;;) {

@@ -29,7 +29,8 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   const isAll = request.topics === null || (version === 0 && request.topics.length === 0)
   const mayCreate = request.allowAutoTopicCreation && host.options.autoCreateTopics !== false
   const requested = isAll ? [] : [...new Map(request.topics!.map((each) => [each.name || each.topicId, each])).values()]
-  // A replica that lags could omit a topic that the client has just created, or list one that it has deleted.
+  // Catch up before listing all topics. A replica that lags could omit a topic that the client has just created, or
+  // list one that it has deleted.
   if (isAll) await context.catchUp().catch(() => {})
   const [findById, create] = [topicFinder(context), mayCreate ? topicCreator(context) : undefined]
   const found = isAll
@@ -75,7 +76,10 @@ export const findCoordinator: Handler<'FindCoordinator'> = async ({ key, keyType
   return { ...find(key), coordinators: coordinatorKeys.map(find) }
 }
 
-/** A client gives up on a cluster without brokers, so the first request waits for this node's registration. */
+/**
+ * Returns the brokers of the running nodes. If there is none yet, waits until a node has advertised its address,
+ * because a client gives up on a cluster without brokers.
+ */
 async function liveBrokers({ brokers, signal }: RequestContext): Promise<Broker[]> {
   if (brokers.live.length === 0) await brokers.registered(signal)
   return brokers.live
@@ -111,7 +115,7 @@ async function streamNamed(
   await context.catchUp().catch((error: unknown) => {
     if (view.streamMetadata(name) === undefined) throw error
   })
-  // The user may have lost the permission meanwhile.
+  // Check the permission for the topic again, since the user may have lost it while the replica caught up.
   checkVisible(context, name)
   if (create !== undefined && view.streamMetadata(name) === undefined) {
     await create(name, { configs: {} }).catch((error: unknown) => {
@@ -132,7 +136,8 @@ function clusterOf({ host }: RequestContext, brokers: readonly Broker[]) {
 }
 
 /**
- * Every node is a replica of every partition. A node that is down stays a replica, so monitoring sees it out of sync.
+ * Describes a topic's partitions for Metadata. Every node is a replica of every partition. A node that is down stays a
+ * replica, so that monitoring sees it as out of sync.
  */
 function partitionsOf(
   { name, partitions }: StreamMetadata,
@@ -147,7 +152,7 @@ function partitionsOf(
   return Array.from({ length: partitions }, (_, partitionIndex) => {
     const leaderId = brokerFor(brokers, `${name} ${partitionIndex}`)?.nodeId
     if (leaderId === undefined) return { partitionIndex, errorCode: Code.leaderNotAvailable, leaderId: -1 }
-    // The first replica is the preferred leader.
+    // The leader is listed first, since Kafka treats the first replica as the preferred leader.
     const leaderFirst = (ids: number[]) => ids.toSorted((a, b) => Number(b === leaderId) - Number(a === leaderId))
     return { partitionIndex, leaderId, replicaNodes: leaderFirst(all), isrNodes: leaderFirst(inSync), offlineReplicas }
   })

@@ -41,7 +41,9 @@ export function permittedName(
   return name
 }
 
-/** Throws KafkaError if the session's view hides the stream of this name. */
+/**
+ * Throws KafkaError, and audits the rejection, if the user lacks the permission `queues` for the stream of this name.
+ */
 export function checkVisible(context: RequestContext, name: string): void {
   if (context.view.allows('streamMetadata', name)) return
   auditRejection(context, name, 'Forbidden')

@@ -7,7 +7,7 @@ export class ProtocolError extends Error {
 }
 
 export interface RequestLimits {
-  /** The size of the largest request that may come now. */
+  /** The size limit for the current request. It is lower until the client has logged in. */
   bytesMax(): number
   /** Whether the current request may grow to this size. If not, the caller resumes the reader later. */
   admits(bytes: number): boolean
@@ -17,7 +17,9 @@ export interface RequestLimits {
 
 /** The overhead that each argument adds to the size of a request. */
 const ARGUMENT_BYTES = 16
-/** The overhead that each buffered chunk adds to `unparsedBytes`. */
+/**
+ * The estimated memory of a buffered socket chunk beyond its bytes. It counts toward the size of the unparsed input.
+ */
 const CHUNK_BYTES = 256
 const ARGUMENTS_MAX = 2 ** 17
 const LINE_BYTES_MAX = 64 * 1024
@@ -44,7 +46,10 @@ export class RequestReader {
   #hasStarted = false
   #isHeld = false
 
-  /** `onRequest` returns false to get the request again after `resume`. A blank line is a request without arguments. */
+  /**
+   * `onRequest` gets each parsed request. If it returns false, it gets the request again after `resume`. A blank line
+   * is a request without arguments.
+   */
   constructor(limits: RequestLimits, onRequest: (args: Buffer[], bytes: number) => boolean) {
     this.#limits = limits
     this.#onRequest = onRequest
@@ -158,7 +163,8 @@ export class RequestReader {
     if (left >= bytes) return true
     if (left + this.#chunkBytes < bytes) return false
     const parts = left === 0 ? [] : [this.#buffer.subarray(this.#at)]
-    // A long backlog is not copied all at once.
+    // Only the chunks that are needed now are joined (but 64 KiB if possible), so that a long backlog of input is not
+    // copied all at once.
     for (let size = left; size < Math.max(bytes, LINE_BYTES_MAX) && this.#chunks.size > 0; ) {
       const chunk = this.#chunks.shift()!
       parts.push(chunk)
@@ -173,7 +179,10 @@ export class RequestReader {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
-/** Words are separated by spaces, and may be quoted. Double quotes allow escapes. */
+/**
+ * Splits an inline command into its arguments, which are separated by spaces and may be quoted. Double quotes allow
+ * escapes.
+ */
 function splitInline(line: string): Buffer[] {
   const word = /[ \t\r]*(?:$|(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)'|([^ \t\r"']+))(?=[ \t\r]|$))/sy
   const args: Buffer[] = []

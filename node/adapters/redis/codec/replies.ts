@@ -1,6 +1,6 @@
 /** The values that commands reply with. writer.ts encodes each of them as RESP2 or RESP3. */
 
-/** A simple string. */
+/** A status reply such as `+OK`, which RESP calls a simple string. */
 export class Status {
   readonly text: string
 
@@ -45,7 +45,7 @@ export class Verbatim {
 export const NO_ARRAY: unique symbol = Symbol('no array')
 export const OK = new Status('OK')
 
-/** A string is a bulk string in UTF-8. */
+/** Any value that a command may reply with. A JavaScript string is sent as a bulk string in UTF-8. */
 export type Reply =
   | string
   | Uint8Array

@@ -60,7 +60,7 @@ export class ReplyWriter {
     }
   }
 
-  /** An error may quote a client's bytes, so line breaks are replaced to keep the reply on one line. */
+  /** Writes a status or error reply. An error may quote a client's bytes, so line breaks are replaced by spaces. */
   #line(mark: string, text: string): void {
     this.#bytes(Buffer.from(`${mark}${text.replace(/[\r\n]/g, ' ')}\r\n`))
   }

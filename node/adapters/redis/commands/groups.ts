@@ -109,7 +109,8 @@ function xreadgroup(plan: Plan, args: Args): Answer {
     }
     return word(id) === '>' ? undefined : entryId(id)
   })
-  // Nothing is read unless all streams have the group.
+  // XREADGROUP first checks that every stream has the group. The reads are chained to these checks, so nothing is read
+  // if one fails.
   const checks = names.map((name, i) => plan.add({ type: 'inspect', name, group, depth: 0, isChained: i > 0 }))
   const results = names.map((name, i) => {
     const [after, common] = [afters[i], { name, group, consumer, isChained: true }]
@@ -133,7 +134,8 @@ function xreadgroup(plan: Plan, args: Args): Answer {
     }
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY
-    // If the group has been deleted, all its waiters are woken so that they get an error.
+    // A deleted group counts as having unlimited entries, which wakes all its blocked readers so that they get an
+    // error.
     const available = (name: string) => (plan.reads.view.unread(name, group) ?? Number.POSITIVE_INFINITY) / max
     return new Blocked({ names, timeoutMs, competition: `group ${group}`, available, args })
   }

@@ -39,7 +39,7 @@ function store(plan: Plan, name: string, hash: Hash, reply: Reply): Answer {
   }
 }
 
-/** Returns the number of new fields. */
+/** Sets the fields that an HSET or HMSET names in the hash. Returns the number of fields that are new. */
 function setFields(hash: Hash, args: Args): number {
   const { size } = hash
   for (let i = 2; i < args.length; i += 2) hash.set(textOf(args[i]!), [args[i]!, args[i + 1]!])
@@ -55,7 +55,7 @@ function setting(reply: (added: number) => Reply): PlannedCommand {
       if (args.length % 2 === 1) throw wrongArity(word(args[0]))
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))
-      // Consecutive commands for one hash write it once.
+      // Consecutive HSETs or HMSETs for the same key are merged, so that the whole hash is written only once.
       const all = [args, ...plan.mergeFollowing((other) => other.length % 2 === 0 && other[1]!.equals(args[1]!))]
       const replies = all.map((each) => reply(setFields(hash, each)))
       return store(plan, name, hash, new Aggregate('sequence', replies))
@@ -72,7 +72,7 @@ const notAnIntegerField = error('hash value is not an integer')
 export const hashCommands: Commands = {
   HGET: reading(3, (hash, args) => fieldValue(hash, args[2]!)),
   HMGET: reading(-3, (hash, args) => {
-    // HMGET may repeat a field many times, so the reply can be far larger than the hash.
+    // The size of the reply is checked, since HMGET may repeat a field so often that it is far larger than the hash.
     const [values, size] = [args.slice(2).map((field) => fieldValue(hash, field)), new ReplySize()]
     for (const value of values) size.add(value?.length ?? 0)
     return values

@@ -70,8 +70,8 @@ function ttl(unitMs: number, isTime = false): PlannedCommand {
 }
 
 /**
- * The cursor is a hash value, and each call returns the names whose hashes lie in the next interval. So a cursor is
- * valid at every node, and stays valid when keys are added or deleted.
+ * Serves SCAN. The cursor is a hash value, and each call returns the keys whose hashes lie in the next interval. So a
+ * cursor is valid at every node, and stays valid when keys are added or deleted.
  */
 async function scan(connection: Connection, args: Args): Promise<Reply> {
   const cursor = /^\d{1,20}$/.test(word(args[1])) ? Number(word(args[1])) : undefined
@@ -108,7 +108,9 @@ function isIn(value: number, first: number, end: number): boolean {
   return value >= first && value < end
 }
 
-/** FNV-1a, with a last step that spreads names which differ only in their ends. */
+/**
+ * Hashes a key's name for the SCAN cursor: FNV-1a, with a last step that spreads names which differ only in their ends.
+ */
 function hashOfName(name: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
@@ -147,7 +149,7 @@ export const keyCommands: Commands = {
     ...writing,
     plan(plan, args) {
       const result = plan.add({ type: 'expire', name: plan.name(args[1]), when: ['some'] })
-      // A key that cannot expire has no TTL.
+      // PERSIST replies 0 for a key of a kind that cannot expire, since such a key has no TTL to remove.
       return () => (hasFailed(result(), 'wrongKind') ? 0 : succeeded(result()).count)
     },
   },

@@ -12,7 +12,10 @@ import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
-/** LREM loads this many elements at a time to compare them. It is few, since the limit on replies does not apply. */
+/**
+ * LREM loads this many list elements at a time to compare them with its argument. The number is small because elements
+ * may be large, and each load must stay within the size limit for replies.
+ */
 const COMPARED_MAX = 4
 const BLOCKING_KEYS_MAX = 1_024
 
@@ -73,7 +76,8 @@ function pop(end: ListEnd): PlannedCommand {
 }
 
 function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, args: Args): Blocked {
-  // A waiter that has lost its permission is woken, so that it gets the error.
+  // A list that the user may no longer pop counts as available, which wakes the blocked command so that it gets the
+  // error.
   const available = (name: string) => reads.view.poppable(name) ?? Number.POSITIVE_INFINITY
   return new Blocked({ names, timeoutMs, args, competition: POP, available })
 }
@@ -146,8 +150,8 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
   const equalPushedAt = (end: ListEnd) =>
     earlier.pushed[end].filter(({ message }) => args[3]!.equals(stringOf(message))).map(({ number }) => number)
-  // LREM first meets the elements that the transaction has pushed at the end where it starts, then the stored elements,
-  // and then those pushed at the other end.
+  // LREM searches in list order from the end at which it starts: first the elements that this transaction has pushed at
+  // that end, then the stored elements, and then those that it has pushed at the other end.
   const [near, far] = count < 0 ? (['right', 'left'] as const) : (['left', 'right'] as const)
   const before = equalPushedAt(near).reverse().slice(0, most)
   const storedMax = most - before.length

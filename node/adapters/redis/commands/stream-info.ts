@@ -10,7 +10,7 @@ import { missing, noGroup } from './groups.ts'
 import { planRange, replyOfEntry } from './stream-reads.ts'
 import { subcommands } from './subcommands.ts'
 
-/** Decodes the names of the rows, and sorts the rows by the bytes of their names, as Redis does. */
+/** Decodes the names of groups or consumers, and sorts them by the bytes of their names, as Redis does. */
 function sorted<Row extends { readonly name: string }>(rows: readonly Row[]): (Omit<Row, 'name'> & { name: Buffer })[] {
   return rows.map((row) => ({ ...row, name: bytesOfName(row.name) })).sort((a, b) => a.name.compare(b.name))
 }
@@ -49,7 +49,7 @@ function pending(plan: Plan, args: Args): Answer {
     ])
 }
 
-/** Clients also expect the fields that describe Redis's radix tree, so these are reported as 0. */
+/** The general fields of XINFO STREAM. Clients also expect those about Redis's radix tree, which are reported as 0. */
 function streamFields(
   { length, lastId, maxDeletedId, added }: Results['inspect'],
   firstId = 0n,

@@ -13,12 +13,15 @@ import { fieldsOf } from '../mapping.ts'
 
 const STREAMS_MAX = 1_024
 
-/** The most entries that a command may get from each stream in one result, if it reads `streams` streams. */
+/**
+ * The most entries that one read operation may return for each stream, if the command reads `streams` streams. They
+ * share the state machine's limit on returned messages.
+ */
 export function shareOf(streams: number): number {
   return Math.floor(limits.returnedMessagesMax / streams)
 }
 
-/** An entry that was deleted has no fields. */
+/** Formats a stream entry for a reply, as its id and its fields. A deleted entry has null instead of fields. */
 export function replyOfEntry({ id, message }: Entry): Reply {
   return [idText(id), message === undefined ? NO_ARRAY : fieldsOf(message)]
 }
@@ -38,8 +41,8 @@ interface Range {
 }
 
 /**
- * Plans a range read, and returns a function that loads its entries. If the range does not fit into one result, that
- * function reads the remainder from the replica.
+ * Plans the read of an id range of a stream, and returns a function that loads its entries. If the range has more
+ * entries than one operation may return, that function reads the remainder from the replica.
  */
 export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
   const { from, to, count, isReversed = false, mayEndEarly } = range
@@ -101,7 +104,7 @@ function range(isReversed: boolean): PlannedCommand {
 
 export interface ReadOptions {
   readonly count: number
-  /** Undefined: the command does not wait. */
+  /** The option BLOCK, milliseconds; 0 means no limit. Undefined if the command does not wait. */
   readonly timeoutMs: number | undefined
   readonly group: readonly [group: Buffer, consumer: Buffer] | undefined
   readonly holds: boolean
@@ -173,7 +176,7 @@ function read(plan: Plan, args: Args): Answer {
     if (timeoutMs === undefined) return NO_ARRAY
     const available = (name: string) => {
       const key = plan.reads.view.describeKey(name)
-      // A waiter that has lost its permission is woken, so that it gets the error.
+      // If the user may no longer see the stream, the blocked XREAD is woken so that it gets the error.
       if (key === undefined) return 1
       const { kind, version } = key.shadowed ?? key
       return Number(kind === 'stream' && version !== versions.get(name))

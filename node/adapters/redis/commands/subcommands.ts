@@ -3,7 +3,10 @@ import { type Args, hasArity, word } from '../arguments.ts'
 import { wrongArity } from '../errors.ts'
 import { unknownSubcommand } from '../unsupported.ts'
 
-/** The arity of a subcommand counts the names of the command and the subcommand too. A negative arity is a minimum. */
+/**
+ * Returns a handler that checks the arity of the requested subcommand and calls it. An arity counts the names of the
+ * command and the subcommand too, and a negative one is a minimum.
+ */
 export function subcommands<Context, Result>(
   table: Readonly<Record<string, readonly [arity: number, handle: (context: Context, args: Args) => Result]>>,
 ): (context: Context, args: Args) => Result {

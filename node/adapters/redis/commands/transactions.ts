@@ -12,7 +12,7 @@ import { nameOf } from '../names.ts'
 const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096
 
-/** Returns the reply to a command after MULTI. A rejection aborts the transaction. */
+/** Queues a command after MULTI, and returns its reply: QUEUED, or an error, after which EXEC fails. */
 export function enqueue(queued: QueuedCommands, request: Request, rejection: ErrorReply | undefined): Reply {
   const problem = rejection ?? problemOf(queued, request)
   queued.isAborted ||= problem !== undefined

@@ -21,11 +21,11 @@ import { Blocked } from './waiters.ts'
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
 /**
- * The most attempts to send a transaction. An attempt fails if other consumers have moved the group past the sealed
- * entries whose ids the transaction carries.
+ * The most attempts to send a transaction that carries the ids of sealed stream entries. An attempt fails if other
+ * consumers have meanwhile moved the Redis group past those entries, so that other ids are needed.
  */
 const ATTEMPTS_MAX = 100
-/** The most characters of a client's name that an error shows. */
+/** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
 const CLIENT_NAME_MAX = 60
 
 const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
@@ -50,7 +50,7 @@ export class UnknownOutcome extends Error {
   override readonly name = 'UnknownOutcome'
 }
 
-/** The steps of a plan (one transaction each) that were applied, and why the next step was not. */
+/** The result of sending a pipeline: the transactions that were applied, and why the next one was not. */
 interface Outcome {
   readonly applied: readonly Step[]
   readonly stopped?: Step | undefined
@@ -61,8 +61,8 @@ export class Executor {
   readonly #connection: Connection
   readonly #output: Output
   /**
-   * The most requests for the next pipeline. The window shrinks when a pipeline stops early, because the requests after
-   * the stop were planned and sent in vain.
+   * The most requests for the next pipeline. The number shrinks when a pipeline stops early, as after a conflict,
+   * because its remaining requests were planned and sent in vain. Otherwise it doubles, up to `WINDOW_MAX`.
    */
   #window = WINDOW_MAX
   #registrations: StreamRegistrations | undefined
@@ -86,7 +86,7 @@ export class Executor {
     return this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
   }
 
-  /** Call it when the connection has ended. */
+  /** Ends the connection's registrations as a reader of streams. Call it when the connection has ended. */
   close(): void {
     this.#registrations?.close()
   }
@@ -164,7 +164,8 @@ export class Executor {
   }
 
   /**
-   * Returns the stream's id. Undefined if Redis cannot use the stream, or if the machine version has no registrations.
+   * Returns the id under which the connection registers as a reader of the stream. Undefined if Redis cannot use the
+   * stream, or if the cluster's machine version is too old for such registrations.
    */
   #streamId(raw: RawClient, name: string): number | undefined {
     const { publicFacts, viewOf } = this.#connection.services.host
@@ -172,7 +173,10 @@ export class Executor {
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 
-  /** Registrations belong to a session, so they start anew after each login. */
+  /**
+   * Returns the connection's registrations as a reader of streams. They belong to a session, so they start anew after
+   * each login.
+   */
   #registrationsOf(raw: RawClient): StreamRegistrations {
     if (this.#registrations?.raw === raw) return this.#registrations
     this.#registrations?.close()
@@ -251,7 +255,10 @@ export class Executor {
     }
   }
 
-  /** Adds the cause to the error if one of the keys is a queue or stream that Redis cannot use at all. */
+  /**
+   * Returns the WRONGTYPE error, with the cause added if one of the keys is a queue or stream that Redis cannot use at
+   * all.
+   */
   #wrongTypeOf(operations: readonly Operation[]): ErrorReply {
     const { login, services } = this.#connection
     const view = login.raw && services.host.viewOf(login.raw.session)

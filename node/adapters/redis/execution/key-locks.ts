@@ -6,7 +6,7 @@ export class KeyLocks {
   /** For each name, a promise that resolves when the last connection in line has released the lock. */
   readonly #last = new Map<string, Promise<void>>()
 
-  /** Resolves with the function that releases the lock. */
+  /** Waits for the lock on a key, in order of arrival. Resolves with the function that releases it. */
   async acquire(name: string): Promise<() => void> {
     const before = this.#last.get(name)
     let release = () => {}

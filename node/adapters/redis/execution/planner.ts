@@ -40,11 +40,14 @@ class Dependency {
 
 export interface PlannedAnswer {
   readonly answer: Answer
-  /** The number of requests that the answer replies to. */
+  /** The number of requests that this answer replies to. It is above 1 if consecutive commands were merged. */
   readonly count: number
   /** The operations that these requests have added. */
   readonly operations: readonly Operation[]
-  /** If the requests have writes, an error must not claim that they were not applied. */
+  /**
+   * Whether the requests have added a write. If so, a failure to build their reply must not become an error reply,
+   * which would tell the client that they were not applied.
+   */
   readonly writes: boolean
 }
 
@@ -55,7 +58,8 @@ export class Step {
   readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
   readonly answers: PlannedAnswer[] = []
   /**
-   * The streams that the step reads without a Redis group. Once it is applied, the connection registers as a reader.
+   * The streams that this transaction reads without a Redis group. Once it is applied, the connection registers with
+   * the cluster as a reader of them.
    */
   readonly streams: string[] = []
   transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
@@ -89,8 +93,8 @@ export class Planner implements Plan {
   readonly #known = new Map<string, Prediction>()
   readonly #changes = new Map<string, Change[]>()
   /**
-   * The streams whose range reads may continue after the pipeline has been applied. A later command of the same
-   * pipeline must not remove their entries.
+   * The streams of which a command reads a range that may exceed one result. The remainder is read after the pipeline
+   * has been applied, so a later command of the same pipeline must not remove their entries.
    */
   readonly #paged = new Set<string>()
 
@@ -151,8 +155,8 @@ export class Planner implements Plan {
       const added = operations.slice(before)
       answers.push({ answer, count: this.#next - first, operations: added, writes: !added.every(isRead) })
     }
-    // A command validates its arguments before it adds operations, so there are none to undo. Its conditions stay,
-    // since the error may depend on the key's content.
+    // A command that fails while it is planned gets its error as its reply. It validates its arguments before it adds
+    // operations, so there are none to undo. Its conditions stay, since the error may depend on the key's content.
     const failed = (thrown: unknown) => {
       if (!(thrown instanceof ErrorReply) || (thrown instanceof Refusal && this.isTransaction)) throw thrown
       done(() => thrown)
@@ -243,8 +247,8 @@ export class Planner implements Plan {
   }
 
   /**
-   * Returns the key's content before the planned changes, or undefined if they make it unpredictable. The value is read
-   * only if the changes do not replace it.
+   * Returns the key's content before the pipeline's planned changes to it, or undefined if they make it unpredictable.
+   * The value is read from the replica only if the changes do not replace it.
    */
   async #before(name: string, changes: readonly Change[]): Promise<Prediction | undefined> {
     const [first] = changes
@@ -295,7 +299,7 @@ export class Planner implements Plan {
     return this.steps.some(({ operations }) => !operations.every(isRead))
   }
 
-  /** Throws an error reply if the steps do not fit into a frame. */
+  /** Builds the pipeline's frame. Throws an error reply if its transactions have too many keys or messages for one. */
   frame(): PublishFrameBuilder {
     const messages = this.steps.flatMap((step) => step.messages)
     const items = this.steps.map(({ operations, conditions }) => Math.max(operations.length, conditions.length))

@@ -7,7 +7,10 @@ export interface Prediction {
   readonly current: Current
   /** Undefined if it is not known whether the key has a TTL. */
   readonly hasTtl?: boolean | undefined
-  /** The kind is only an assumption, which no condition of the plan verifies yet. */
+  /**
+   * True if the key's predicted kind (missing, value, list, stream) is only assumed: no condition that the state
+   * machine will check verifies it yet.
+   */
   readonly isAssumed?: boolean | undefined
   readonly isDeclared?: boolean | undefined
 }
@@ -24,13 +27,14 @@ export const MISSING: Prediction = { kind: 'none', current: { is: 'none' }, hasT
 export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: true }
 
 /**
- * Returns the prediction after the change. Undefined, here and for `before`, means that the content depends on the
- * results of operations.
+ * Predicts a key's content after one more planned change. Undefined, as the result or as `before`, means that the
+ * content cannot be known until the operations have been applied.
  */
 export function predict(before: Prediction | undefined, change: Change): Prediction | undefined {
   if (change.type === 'delete') {
     if (before?.kind === 'other' || before?.isDeclared) return before
-    // The key may survive DEL: a queue may have been declared meanwhile, and a stream may refuse its deletion.
+    // The key is only assumed to be missing after DEL, unless it is known to be a value or missing before: a queue may
+    // have been declared meanwhile, and a stream may refuse its deletion.
     return { ...MISSING, isAssumed: before === undefined || !acceptsValue(before.kind) || before.isAssumed }
   }
   if (before === undefined) return undefined

@@ -21,7 +21,7 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024
  * two whole segments more.
  */
 export const WRITE_REPLY_BYTES_MAX = 4 * REPLY_BYTES_MAX
-/** The overhead that each message adds to the size of a reply. */
+/** The estimated overhead of each message in a reply, which counts toward the reply's size limit. */
 const ITEM_BYTES = 64
 
 export class ReplyTooLarge extends ErrorReply {}
@@ -62,7 +62,10 @@ export class Reads {
     return this.#caughtUp
   }
 
-  /** A key that the user may not see is described as missing. The transaction that names it is then rejected. */
+  /**
+   * Describes a key as this node's replica has it. A key that the user may not see is described as missing; the state
+   * machine then rejects the transaction that names it.
+   */
   describe(name: string): KeyDescription {
     return this.view.describeKey(name) ?? NO_KEY
   }

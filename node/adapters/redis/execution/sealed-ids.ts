@@ -8,12 +8,18 @@ import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import { errorOf } from '../errors.ts'
 
-/** The most rounds of looking up ids for one attempt. The ids of one round may show that the transaction needs more. */
+/**
+ * The most rounds of reading sealed entries' ids from disk before a transaction is sent. The ids of one round may show
+ * that the transaction needs more.
+ */
 const ROUNDS_MAX = 32
 
 const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
 
-/** `attempt` is the number of times that the machine has rejected the transaction for missing ids. */
+/**
+ * Returns the transaction with the ids of the sealed stream entries that it needs, read from disk. `attempt` is the
+ * number of times that the state machine has already rejected it for missing ids.
+ */
 export async function withSealedIds(
   redis: RedisServices,
   view: SessionView,
@@ -25,8 +31,9 @@ export async function withSealedIds(
   let transaction = original
   for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
     if (round === ROUNDS_MAX) {
-      // Give up, unless the original transaction now needs other ids than at first. In that case other clients have
-      // changed the stream, and another attempt may succeed.
+      // The lookups have not found all ids within the limit of rounds. That is an error, unless the original
+      // transaction now needs other ids than at first: then other clients have changed the stream, and another attempt
+      // may succeed.
       if (isDeepStrictEqual(view.needsOf(original), first)) throw tooManyIds
       break
     }
