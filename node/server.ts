@@ -56,7 +56,7 @@ import { LevelStore } from './storage/store/level-store.ts'
 
 /** A peer link that is idle for this long gets a ping, and is closed after the same time again. Milliseconds. */
 const PEER_PING_MS = 2_000
-/** The interval at which a persistent error is logged, milliseconds. */
+/** While file descriptors or memory are exhausted, the error is logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
 
 const generateLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
@@ -79,7 +79,7 @@ interface NodeParts {
   readonly limit: number | undefined
   readonly recovered: RecoveredState | undefined
   readonly repeatedLines: RepeatedLines
-  /** Undefined: the node has no TLS. */
+  /** The node's TLS certificates. Undefined if the node does not use TLS. */
   readonly certificates: Certificates | undefined
   readonly adapters: AdapterList
 }
@@ -94,7 +94,7 @@ export class Node {
   readonly #storage: NodeStorage
   readonly #metrics: NodeMetrics
   readonly #repeatedLines: RepeatedLines
-  /** Authenticates in-process clients. */
+  /** The random token with which in-process clients log in by default. It grants all permissions. */
   readonly #ownToken = nanoid()
   readonly #clocks = new PeerClocks(Date.now, systemClock.now)
   readonly #diagnostics: Diagnostics
@@ -244,8 +244,8 @@ export class Node {
       logger,
       pending: () => this.#storage.wal.pendingWrite,
       onStall: () => {
-        // The other members commit without this node's disk, but only until the unwritten entries fill this node's
-        // memory.
+        // Hand over leadership when the disk stalls. The other members can commit without this node's disk, but only
+        // until the unwritten entries fill this node's memory.
         if (this.#core.replica.driver.transferLeadership()) logger.warn('this node hands its leadership over')
       },
     })

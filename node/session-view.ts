@@ -85,7 +85,10 @@ export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: n
     const missing = viewPermissions[member][0] as Permission
     throw new MeshError('Forbidden', missingPermission(session.user.name, missing, name))
   }
-  /** The lookup comes before the check, so that arbitrary input of a client is not matched against the user's patterns. */
+  /**
+   * Wraps `find` so that it returns undefined for a name that the session may not read. The permission is checked only
+   * for names that exist, so that arbitrary input of a client is not matched against the user's patterns.
+   */
   const lookup =
     <Args extends unknown[], Found>(member: ViewMember, find: (name: string, ...args: Args) => Found) =>
     (name: string, ...args: Args) => {

@@ -1,5 +1,6 @@
 /**
- * Runs the pure core on real ports. Once per event-loop turn it writes, sends, applies, and reports back to the core.
+ * Connects the pure Raft core to storage, network, clock and state machine. Once per event-loop turn it writes, sends,
+ * applies, and reports back to the core.
  *
  * raft/base/ready.ts defines which messages must wait for which writes. Several writes may be in flight. Storage
  * completes them in order, and the messages that wait for them are sent in the same order.
@@ -31,8 +32,8 @@ const TIMER_FRACTION = 1 / 3
 const APPLY_BYTES_MAX = 1024 * 1024
 
 /**
- * The most messages that wait for one write. If there are more, the oldest are dropped, as a network might drop them. A
- * leader sends an append with each heartbeat, and a disk may stall for days.
+ * The most outgoing messages that wait for one disk sync. Beyond it the oldest are dropped, as a network might drop
+ * them. The limit is needed because a leader sends an append with each heartbeat, and a disk may stall for days.
  */
 const HELD_MESSAGES_MAX = 1_000
 
@@ -69,13 +70,13 @@ export class RaftDriver {
   readonly #timerTicksMax: number
   /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
-  /** The last committed index that a Ready has reported. A checkpoint that was installed since may be ahead of it. */
+  /** The index up to which the core has told the driver to apply entries. A checkpoint installed since may be ahead. */
   #committedIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
   /**
-   * The number of checkpoints installed so far. If it changes during a read-back, the entries that were read are
-   * dropped.
+   * Counts the installed checkpoints. If one is installed while committed entries are being read from storage, these
+   * entries are obsolete and are not applied.
    */
   #installs = 0
   #isFlushDue = false
@@ -259,7 +260,10 @@ export class RaftDriver {
 
   // ---- event loop
 
-  /** Runs an action that may break an invariant. Returns undefined if the action fails or the driver has stopped. */
+  /**
+   * Catches the core up on elapsed ticks, runs `action`, and schedules the processing of the core's output. An
+   * exception stops the driver. Returns undefined in that case, or if the driver had stopped already.
+   */
   #run<T>(action: () => T): T | undefined {
     if (this.#isStopped) return undefined
     try {
@@ -400,7 +404,8 @@ export class RaftDriver {
     const from = this.#core.appliedIndex + 1
     const onRead = (entries: Entry[]) =>
       this.#run(() => {
-        // The installed checkpoint reflects these entries already, and the log may hold none of them any more.
+        // A checkpoint was installed during the read. It reflects these entries already, and the log may have dropped
+        // them.
         if (installs !== this.#installs) return
         this.#isReading = false
         invariant(

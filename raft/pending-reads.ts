@@ -19,25 +19,28 @@ export interface Reader {
   readonly deadlineMs: number
 }
 
-/** Readers that wait until `index` is applied. */
+/** Linearizable reads that the leader has confirmed, and that now wait until `index` is applied on this node. */
 interface Confirmed {
   readonly index: LogIndex
   readonly readers: readonly Reader[]
 }
 
-/** The most readers that may wait. Beyond it new readers are rejected. */
+/** The most linearizable reads that may be pending at once. Further ones are rejected. */
 const READERS_MAX = 10_000
 
-/** A request without a response for this many ticks counts as lost, and is retried. */
+/** A ReadIndex request that the leader has not answered after this many ticks counts as lost, and is retried. */
 const RETRY_TICKS = 20
 
 const NOT_CONFIRMED = 'no leader confirmed the read in time: this node may be cut off from the majority, or far behind'
 
-/** Invariant: each pending reader is in exactly one of the four collections below, and #count is their number. */
+/**
+ * Tracks each linearizable read until it resolves or times out. Invariant: a read is in exactly one state (batched,
+ * requested, to be retried, or confirmed), and `#count` is the number of all reads.
+ */
 export class PendingReads {
-  /** Readers for which a request is sent in this event-loop turn. */
+  /** The reads that will share the ReadIndex request of this event-loop turn. */
   #batched: Reader[] = []
-  /** Readers whose request was rejected. The next tick retries it. */
+  /** The reads whose ReadIndex request was rejected, for example for lack of a leader. The next tick retries them. */
   #toRetry: Reader[] = []
   readonly #requested = new Map<number, { readonly readers: Reader[]; readonly tick: number }>()
   #confirmed: Confirmed[] = []
@@ -67,7 +70,9 @@ export class PendingReads {
     this.#batched.push(reader)
   }
 
-  /** Returns a new request id for all batched readers; undefined if there are none. */
+  /**
+   * Starts one ReadIndex request for all reads that wait to be sent, and returns its id; undefined if there are none.
+   */
   takeRequest(): number | undefined {
     if (this.#batched.length === 0) return undefined
     this.#lastRequestId++

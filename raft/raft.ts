@@ -1,6 +1,6 @@
 /**
- * The pure core of one Raft member: messages and ticks go in, a Ready comes out (Ongaro & Ousterhout 2014; Ongaro's
- * dissertation for PreVote, CheckQuorum and ReadIndex).
+ * The pure core of one Raft member: messages and ticks go in, and a batch of work for the driver (a Ready) comes out
+ * (Ongaro & Ousterhout 2014; Ongaro's dissertation for PreVote, CheckQuorum and ReadIndex).
  *
  * This is the only file that dispatches messages by role. The core uses no clock, disk, sockets or promises, and its
  * randomness is passed in, so the same state and the same input give the same output.
@@ -39,7 +39,7 @@ export class Raft {
   readonly #state: RaftState
   /** The last hard state that was passed to storage. */
   #savedHardState: HardState
-  /** The last index that a Ready has reported in `committed`. */
+  /** The highest committed index that was already handed to the driver to be applied. */
   #reportedCommit: LogIndex
   #reportedRole: RoleChange
 
@@ -157,13 +157,14 @@ export class Raft {
     const state = this.#state
     if (state.isRecordingDoubt) return Number.POSITIVE_INFINITY
     if (state.role === 'leader') return Math.max(1, leader.leaderDueTicks(state))
-    // During an election each tick has its own timer. On a slow machine ticks are late, which leaves more time to vote.
+    // While there is no leader, ask for a timer for each single tick. On a slow machine these timers fire late, which
+    // stretches the election timeout and leaves more time to vote.
     return state.leader === undefined ? 1 : Math.max(1, state.timer.dueTicks)
   }
 
   /**
-   * Appends a command to the leader's log, and keeps `data`. Returns undefined, without any effect, if this node does
-   * not lead or too much is uncommitted.
+   * Appends a command to the leader's log without copying `data`. Returns undefined, without any effect, if this node
+   * does not lead, is transferring leadership, or has too much uncommitted or unsynced data.
    */
   propose(data: Uint8Array): Proposed | undefined {
     const state = this.#state
@@ -209,7 +210,7 @@ export class Raft {
     this.#state.reportDataLoss(reason)
   }
 
-  /** Call this when the doubt that a Ready's `dataLoss` requested is recorded durably. */
+  /** Call this when the data loss that the core reported is recorded durably. `doubt` is the number of that record. */
   beginDoubt(doubt: number): void {
     this.#state.beginDoubt(doubt)
   }
@@ -244,7 +245,7 @@ export class Raft {
     if (state.role === 'leader') leader.expediteCommit(state, id)
   }
 
-  /** The write of the Ready with this token is synced, and so are all writes before it. */
+  /** Tells the core that the write identified by `token`, and all writes before it, are synced to disk. */
   persisted(token: PersistToken): void {
     const state = this.#state
     // Ignore a write that began in an earlier term. The write of the newer term is in flight, and will cover more than
@@ -260,7 +261,7 @@ export class Raft {
     this.#state.log.appliedTo(index)
   }
 
-  /** Passes in the entries that storage has read for a Ready's `loads`. */
+  /** Passes in the entries that the driver has read from storage for a lagging peer, so that the leader sends them. */
   loaded(request: LoadRequest, entries: readonly Entry[]): void {
     leader.handleLoaded(this.#state, request, entries)
   }

@@ -27,7 +27,7 @@ export interface ScheduleRunnerOptions {
  */
 const RECOUNT_MS = 60_000
 
-/** The maximum number of steps of a calendar search that one schedule gets in one pass. */
+/** How many steps of its calendar search a schedule gets in one pass over all schedules, before the next one's turn. */
 const STEPS_PER_PASS = 4
 
 export class ScheduleRunner {
@@ -39,8 +39,8 @@ export class ScheduleRunner {
   /** True if a schedule has changed since the current pass began, so that another pass must follow. */
   #isStale = false
   /**
-   * The schedules that were handled since the last `check`. When a fire frame takes effect, the machine replaces the
-   * schedule's object, so the schedule is handled again.
+   * The schedules that passes skip until the next `check`, because their run was already proposed or has to wait. When
+   * a run takes effect, the machine replaces the schedule's object, so the schedule is no longer in this set.
    */
   #handled = new WeakSet<Schedule>()
   /** The unfinished work of the schedules whose fire frames take more steps to compute than one pass allows. */
@@ -132,8 +132,8 @@ export class ScheduleRunner {
   }
 
   /**
-   * Computes the next fire frame of a schedule. Returns undefined if the run must wait for space in a queue or on the
-   * disks, or if this node cannot read the rule.
+   * Computes the frame that runs a schedule or moves its due time. Returns undefined if the run must wait for space in
+   * a queue or on the disks, or if this node cannot evaluate the schedule's timing rule.
    */
   *#frameFor(schedule: Schedule, nowMs: number): Generator<undefined, Uint8Array | undefined> {
     const { group, machine, space } = this.#options
@@ -151,7 +151,7 @@ export class ScheduleRunner {
     if (requested > 0) return mustWait ? undefined : fire(nowMs, dueMs)
     if (isPlanned && mustWait) return undefined
     const calendar = this.#unreadable.has(definition) ? undefined : Calendar.of(definition)
-    // A rule that this node cannot read waits for another leader.
+    // This node cannot evaluate the schedule's timing rule, so the schedule does not run until another node leads.
     if (calendar === undefined) return void this.#unreadable.add(definition)
     if (!isPlanned) return moveTo(calendar.next(dueMs), dueMs)
     if (isPlannedAhead(schedule, nowMs)) {
@@ -163,8 +163,8 @@ export class ScheduleRunner {
   }
 
   /**
-   * Returns the due time to run now. The start of a backlog is cached, so that it is not searched again for each missed
-   * run.
+   * Returns the due time of the run to fire next, according to the schedule's policy for missed runs. The start of a
+   * backlog of missed runs is cached, so that it is not searched again for each of them.
    */
   *#runFor({ definition, dueMs }: Schedule, calendar: Calendar, nowMs: number): Generator<undefined, number> {
     const counted = this.#backlogs.get(definition)

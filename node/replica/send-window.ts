@@ -1,8 +1,9 @@
 /**
- * Limits how many messages of a session may be sent but not yet applied after a gap. The machine keeps a limited number
- * of outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen
- * them. Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router
- * sends only as many messages as the machine can keep outcomes for.
+ * Limits how many messages of a session may be sent but not yet applied, once the machine has reported a gap in the
+ * session's sequence numbers. The machine keeps a limited number of outcomes for a session
+ * (node/machine/state/outcomes.ts), and applies no further message until the client has seen them. Frames beyond that
+ * limit would be written to the log without effect, again and again. So after a gap the router sends only as many
+ * messages as the machine can keep outcomes for.
  */
 
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
@@ -24,7 +25,7 @@ export class SendWindow {
     return this.#applied < this.#limitedUntil
   }
 
-  /** Whether the client is due to report the outcomes that it has seen. */
+  /** Whether the machine keeps so many outcomes for the session that the client must now report which it has seen. */
   get awaitsClient(): boolean {
     return this.#kept.length >= outcomeFlow.reportedFrom
   }

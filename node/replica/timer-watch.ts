@@ -4,7 +4,7 @@
  */
 import type { NodeClock } from '../base/clock.ts'
 
-/** The shortest delay, milliseconds. It limits timers to 100 entries a second, regardless of clients' settings. */
+/** The shortest wait for a machine timer, milliseconds. So due timers cause at most 100 log entries a second. */
 const DELAY_MS_MIN = 10
 
 /** The longest delay before the timer is re-armed, milliseconds. `setTimeout` treats more than 24 days as 1 ms. */
@@ -15,7 +15,6 @@ export class TimerWatch {
   readonly #now: () => number
   readonly #onDue: () => void
   #cancel: (() => void) | undefined
-  /** The time that the armed timer waits for. */
   #dueMs = Number.POSITIVE_INFINITY
 
   /** `now` is the clock that due times refer to. */

@@ -5,7 +5,7 @@
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
 
-/** A large frame that has waited this long has priority over all others, milliseconds. */
+/** Once a large frame has been first in its list for this many milliseconds, it is proposed before any small frame. */
 const LARGE_WAIT_MS_MAX = 1_000
 
 export class WaitingFrames {
@@ -14,7 +14,9 @@ export class WaitingFrames {
   #large: Uint8Array[] = []
   /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
-  /** Since when the oldest frame of `#large` has been first in that list. After LARGE_WAIT_MS_MAX it gets priority. */
+  /**
+   * When the oldest large frame became first in its list. After LARGE_WAIT_MS_MAX it is proposed before small frames.
+   */
   #largeSinceMs = 0
   #bytes = 0
 

@@ -6,14 +6,14 @@
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 
-/** Poll interval while there are absent sessions. Milliseconds. */
+/** How often detached sessions are checked for the end of their grace period, milliseconds. */
 const POLL_MS = 50
 
 export interface AbsentSessionsOptions {
   readonly clock: Clock
-  /** A session that stays away for longer counts as gone, milliseconds. */
+  /** How long a session may stay detached before the requests that it should answer fail, milliseconds. */
   readonly graceMs: number
-  /** New requests wait for a session that was detached less than this ago, milliseconds. */
+  /** For this many milliseconds after a responder's session was detached, new requests wait for it to reconnect. */
   readonly expectedMs: number
   readonly onGone: (sessions: ReadonlySet<number>) => void
 }

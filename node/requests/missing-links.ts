@@ -7,7 +7,7 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Mesh } from '../peers/mesh.ts'
 
-/** Poll interval while a link is missing. Milliseconds. */
+/** How often to check whether a missing link to a peer has come up, milliseconds. */
 const POLL_MS = 20
 /** A node that stops waits this long for missing links, which is more than a dialer's longest backoff. Milliseconds. */
 const LEAVE_MS = 1_500
@@ -15,14 +15,14 @@ const LEAVE_MS = 1_500
 export interface MissingLinksOptions {
   readonly clock: Clock
   readonly mesh: Pick<Mesh, 'connected'>
-  /** A link counts as missing for this long after the last `add`, milliseconds. */
+  /** How long the link to a node is awaited after the last failed send to that node, milliseconds. */
   readonly waitMs: number
   readonly onLinked: (node: string) => void
 }
 
 export class MissingLinks {
   readonly #options: MissingLinksOptions
-  /** Until when each link is awaited. */
+  /** For each node without a link: the time at which this node stops waiting for the link. */
   readonly #untilMs = new Map<string, number>()
   #stopPolling: (() => void) | undefined
   #onNone = () => {}

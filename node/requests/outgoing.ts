@@ -41,7 +41,7 @@ export class Outgoing {
     this.#gather(this.#replies, node, reply)
   }
 
-  /** Sends the current batch. */
+  /** Sends the requests and replies that were collected in this event-loop turn to their nodes. */
   flush(): void {
     this.#scheduled = false
     if (this.#requests.size > 0) this.#sendRequests()

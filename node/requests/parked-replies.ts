@@ -9,15 +9,15 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Attachment } from '../machine/index.ts'
 
-/** The maximum memory that all parked items of a node may take, bytes. */
+/** The most memory that a node uses for replies and requests that it cannot forward yet, bytes. */
 export const PARKED_BYTES_MAX = 32 * 1024 * 1024
-/** Memory overhead of a parked item, bytes. */
+/** The bytes that a parked reply or request counts towards the memory limit, in addition to its message. */
 const ITEM_BYTES = 256
-/** Poll interval for expired items, while any are parked. Milliseconds. */
+/** How often parked replies and requests are checked for expiry, milliseconds. */
 const POLL_MS = 50
 
 export interface ParkedItem {
-  /** The length of the item's message. */
+  /** The length of the message in the reply or request, which counts towards the memory limit. */
   readonly bytes: number
   readonly expiresMs: number
   arrive(to: Attachment): void
@@ -48,12 +48,12 @@ export class ParkedReplies {
     this.#stopPolling ??= every(this.#clock, POLL_MS, () => this.#poll())
   }
 
-  /** Sessions that have parked items. */
+  /** The sessions for which replies or requests wait here. */
   sessions(): Iterable<number> {
     return this.#bySession.keys()
   }
 
-  /** Releases the items of a session that has been attached or reattached. */
+  /** Passes on the replies and requests that waited for this session, now that it is attached to a node. */
   attached(to: Attachment): void {
     const items = this.#bySession.get(to.session)
     if (items === undefined) return

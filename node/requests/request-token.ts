@@ -3,7 +3,7 @@
  * and its nonce ties the reply to this attempt. A client that did not get the request cannot know the token.
  */
 export interface RequestAddress {
-  /** The node that waits for the reply. */
+  /** The id of the requester's node, to which the reply must be sent. */
   readonly node: string
   readonly requester: number
   readonly request: number
@@ -16,7 +16,7 @@ export function writeToken({ node, requester, request, nonce }: RequestAddress):
 
 const DIGITS_MAX = 16
 
-/** Returns undefined for a malformed token. */
+/** Parses the token that a responder sends back with its reply. Returns undefined if it is malformed. */
 export function readToken(token: string): RequestAddress | undefined {
   const first = token.indexOf(':')
   const second = token.indexOf(':', first + 1)
@@ -30,8 +30,8 @@ export function readToken(token: string): RequestAddress | undefined {
 }
 
 /**
- * Returns -1 unless this part of the string is a safe integer. A peer closes the link on which it receives a larger
- * number, so one client could otherwise disconnect the nodes.
+ * Parses a decimal number in a reply's token, and returns -1 unless it is a safe integer. A peer closes the link on
+ * which it receives a larger number, so one client could otherwise disconnect the nodes.
  */
 function readNumber(text: string, from: number, to: number): number {
   if (to === from || to - from > DIGITS_MAX) return -1

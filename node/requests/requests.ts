@@ -61,12 +61,11 @@ const BETWEEN_NODES_MS = 10_000
 type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
-  /** This node's id. */
   readonly node: string
   readonly clock: Clock
   /** How long a session without a socket may take to reconnect and continue, milliseconds. */
   readonly graceMs: number
-  /** Generates an unguessable safe integer. */
+  /** Generates the unguessable safe integer that ties a reply to one attempt to deliver its request. */
   readonly generateNonce: () => number
   readonly replica: Pick<Replica, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
@@ -82,7 +81,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   readonly #absent: AbsentSessions
   readonly #retries: RetryQueue
   readonly #missingLinks: MissingLinks
-  /** The time at which each session was attached to this node. Sessions are forgotten after `BETWEEN_NODES_MS`. */
+  /**
+   * When each session was attached to this node, kept for `BETWEEN_NODES_MS`. In that time a reply may arrive before
+   * the session's previous node has handed over the request.
+   */
   readonly #arrivedMs = new Map<number, number>()
   readonly #responders: Responders
   readonly #out: Outgoing
@@ -143,13 +145,13 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (missing.length > 0) await this.#missingLinks.linked()
     const all = [...new Set([...nodes, ...missing])]
     await this.#handover.leave(all)
-    // This node has forwarded replies during the handover. The last stage is repeated, so that they arrive before the
-    // links close.
+    // This node may have forwarded replies during the shutdown handover. Wait once more for the peers'
+    // acknowledgements, so that these replies arrive before the links close.
     this.#out.flush()
     await this.#handover.repeat(all)
   }
 
-  /** Handles the requests of a client of this node. */
+  /** Validates the requests of a client of this node, and sends each to a responder or answers it with an error. */
   ask(session: ClientSession, items: readonly RequestItem[]): void {
     const requester = session.attachment.session
     const nowMs = this.#options.clock.now()
@@ -174,12 +176,14 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     }
   }
 
-  /** Handles the replies of a client of this node. */
+  /** Routes the replies of a responder on this node to the nodes of their requesters. */
   answer(items: readonly ReplyItem[]): void {
     this.#responders.answer(items)
   }
 
-  /** Reports requests that a client of this node never received, because its socket closed first. */
+  /**
+   * Tells the requesters' nodes to pick another responder, since this one's socket closed before it got the requests.
+   */
   unseen(items: readonly RequestedItem[]): void {
     this.#responders.unseen(items)
   }
@@ -223,7 +227,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     )
   }
 
-  /** Follows the sessions of all nodes: where they are attached, and when they are detached. */
+  /**
+   * Handles the effects that attach or detach a session on any node, so that requests and replies follow the session.
+   */
   perform(effect: Effect): void {
     if (effect.type === 'attached') this.#attached(effect.to)
     else if (effect.type === 'detached') {
@@ -262,8 +268,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /**
-   * Called when the node is unreachable. Responders that have moved to another node will still answer. For the other
-   * requests it is unknown whether they were delivered.
+   * Called when a peer is unreachable. Fails the requests that were sent to it, although they may have been delivered.
+   * Requests whose responders have moved to another node keep waiting, since these will still answer.
    */
   onLost(node: string): void {
     const hasLeft = this.#handover.stageOf(node) > 0
@@ -350,7 +356,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const nowMs = clock.now()
     waiting.retryUntilMs ??= nowMs + Math.min(RESPONDER_WAIT_MS, RESPONDER_WAIT_SHARE * (waiting.expiresMs - nowMs))
     if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
-    // The responders that are attached have temporarily rejected the request, or their node is about to stop.
+    // The topic has attached responders, but they have temporarily rejected the request or their node is about to stop.
     if (machine.sessions.listeners(waiting.topic).length > 0) return true
     return machine.sessions.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
   }
@@ -368,7 +374,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     else this.#out.reply(node, reply)
   }
 
-  /** Handles a reply for a requester of this node. */
+  /**
+   * Handles a reply for a requester of this node: delivers it if its nonce is right, picks another responder if the
+   * request was not received, and forwards or parks the reply if the request is not waiting here.
+   */
   #receive(reply: HeldReply): void {
     const { requester, request } = reply
     if (reply.checked) return this.#deliver(reply)
@@ -403,7 +412,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#deliver(reply)
   }
 
-  /** Delivers a verified reply to its requester, on whichever node that is. */
+  /** Delivers a reply whose nonce was checked. If the requester is not connected here, forwards or parks the reply. */
   #deliver(reply: PeerReply): void {
     const { requester, request, message, code, error, thrown } = reply
     const session = this.#options.gateway.session(requester)
@@ -482,12 +491,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     else this.#watch(responder)
   }
 
-  /** The request was not delivered, so the requester's node may pick another responder. */
+  /** Handles a request that could not be sent to its responder's node: the requester's node picks another responder. */
   unsentRequest({ requester, request, nonce, origin }: PeerRequest): void {
     this.reply(origin || this.#options.node, { requester, request, nonce, message: null, unseen: true })
   }
 
-  /** Sends a reply to its requester's new node if that is known. Otherwise parks it. */
+  /** Handles a reply that could not be sent: forwards it if its requester has moved, and otherwise parks it. */
   unsentReply(unreached: string, reply: PeerReply): void {
     const at = this.#options.replica.machine.sessions.get(reply.requester)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {

@@ -27,7 +27,6 @@ export interface ReplySender {
 }
 
 export interface RespondersOptions {
-  /** This node's id. */
   readonly node: string
   readonly machine: Machine
   readonly clock: Clock
@@ -70,7 +69,7 @@ export class Responders {
     } else refuse()
   }
 
-  /** Handles the replies of a client of this node. */
+  /** Sends each reply of a responder on this node to the requester's node, which the reply's token names. */
   answer(items: readonly ReplyItem[]): void {
     for (const [token, message, error, about] of items) {
       const to = readToken(token)
@@ -86,7 +85,9 @@ export class Responders {
     }
   }
 
-  /** Reports requests that a client of this node never received, because its socket closed first. */
+  /**
+   * Tells the requesters' nodes to pick another responder, since this one's socket closed before it got the requests.
+   */
   unseen(items: readonly RequestedItem[]): void {
     for (const [token] of items) {
       const { node, requester, request, nonce } = readToken(token)!

@@ -7,12 +7,12 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Waiting } from './waiting-requests.ts'
 
-/** Retry interval, milliseconds. */
+/** How often a request without an available responder looks for one again, milliseconds. */
 const RETRY_MS = 20
 
 export class RetryQueue {
   readonly #clock: Clock
-  /** Returns true when the request need not be held any longer. */
+  /** Tries again to find a responder for the request. Returns true if the request can leave this queue. */
   readonly #retry: (requester: number, request: number, waiting: Waiting) => boolean
   readonly #held = new Map<Waiting, readonly [requester: number, request: number]>()
   #stopPolling: (() => void) | undefined

@@ -5,8 +5,7 @@
  * 1. The node gets no more requests, since its sessions are elsewhere. Once all peers have acknowledged, they have also
  *    received the requests that were handed over.
  * 2. The node gets no more replies. A peer that has a reply for one of the stopping node's previous clients sends the
- * reply to that
- *    client's new node.
+ *    reply to that client's new node.
  *
  * The node does not wait for a peer that is late. A request or reply that such a peer sends then may be lost.
  */
@@ -16,7 +15,7 @@ import type { HandoverStage, PeerNote } from '../peers/request-codec.ts'
 
 export type HandoverNote = Extract<PeerNote, { type: 'parting' | 'partingSeen' }>
 
-/** The time that the peers have to acknowledge one stage, milliseconds. */
+/** How long a stopping node waits for its peers to acknowledge one stage of its handover, milliseconds. */
 const CONFIRM_MS = 500
 
 export interface ShutdownHandoverOptions {
@@ -26,9 +25,9 @@ export interface ShutdownHandoverOptions {
 
 export class ShutdownHandover {
   readonly #options: ShutdownHandoverOptions
-  /** The stage that each leaving node has reached. */
+  /** The handover stage of each peer that is shutting down: at 1 it gets no more requests, at 2 no replies either. */
   readonly #others = new Map<string, HandoverStage>()
-  /** Peers that have not acknowledged this node's own stage yet. */
+  /** The peers that have not yet acknowledged the current stage of this node's shutdown handover. */
   readonly #unconfirmed = new Set<string>()
   #own: HandoverStage | 0 = 0
   #onConfirmed = () => {}
@@ -37,24 +36,24 @@ export class ShutdownHandover {
     this.#options = options
   }
 
-  /** The stage that the node has reached; 0 if it is not stopping. */
+  /** The peer's shutdown stage: 0 if it is not stopping, 1 if it gets no more requests, 2 if no replies either. */
   stageOf(node: string): HandoverStage | 0 {
     return this.#others.get(node) ?? 0
   }
 
-  /** Whether any other node is stopping. */
   get isAnyStopping(): boolean {
     return this.#others.size > 0
   }
 
-  /** Runs both stages with these nodes. Never rejects. */
+  /** Asks these peers to stop sending requests to this node, and then to stop sending replies. Never rejects. */
   async leave(nodes: readonly string[]): Promise<void> {
     await this.#announce(nodes, 1)
     await this.#announce(nodes, 2)
   }
 
   /**
-   * Repeats the last stage. Resolves when the nodes have acknowledged it, and so have received all earlier messages.
+   * Announces the last stage of the shutdown handover again. Resolves when the peers have acknowledged it, and so have
+   * received all earlier messages, or after `CONFIRM_MS`.
    */
   repeat(nodes: readonly string[]): Promise<void> {
     return this.#announce(nodes, 2)
@@ -78,7 +77,8 @@ export class ShutdownHandover {
   }
 
   /**
-   * Called when no link to the node is left. If the node comes back, it is a new process, so its stage is forgotten.
+   * Called when no link to a peer is left. Stops waiting for its acknowledgement, and forgets that it was shutting
+   * down: if it comes back, it is a new process.
    */
   lost(node: string): void {
     this.#others.delete(node)

@@ -5,7 +5,7 @@
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import type { Attachment } from '../machine/index.ts'
 
-/** The maximum number of requests of one session that may wait. */
+/** The most requests of one session that may wait for replies at the same time. */
 export const REQUESTS_PER_SESSION_MAX = 65_536
 /**
  * The maximum memory that the waiting requests of one session may take, bytes. `NODE_BYTES_MAX` is the limit for all
@@ -15,7 +15,7 @@ export const SESSION_BYTES_MAX = 32 * 1024 * 1024
 export const NODE_BYTES_MAX = 256 * 1024 * 1024
 /** A responder that rejected a request is skipped for this long. Milliseconds. */
 const REFUSAL_MS = 100
-/** Memory overhead of a waiting request, bytes. */
+/** The bytes that a waiting request counts towards the memory limits, in addition to its message. */
 const WAITING_BYTES = 256
 
 export class Waiting {
@@ -33,7 +33,7 @@ export class Waiting {
    * The nonce of the current attempt, which only that attempt's responder knows. A reply with another nonce is ignored.
    */
   nonce = 0
-  /** When each rejection expires, by the epoch of the responder's attachment. */
+  /** Until when each responder that rejected this request is skipped, by the epoch of the responder's attachment. */
   #refusals: Map<number, number> | undefined
   #message: Uint8Array | undefined
 
@@ -95,11 +95,10 @@ interface Requester {
 }
 
 export class WaitingRequests {
-  /** By session, then by the requester's request number. */
+  /** The requests that wait for replies, by the requester's session and then by its request number. */
   readonly #requesters = new Map<number, Requester>()
   #bytes = 0
 
-  /** Memory that the requests take, bytes. */
   get bytes(): number {
     return this.#bytes
   }
@@ -109,8 +108,8 @@ export class WaitingRequests {
   }
 
   /**
-   * Adds a request, and replaces an older one of the same number. Returns false when a limit is reached; nothing has
-   * changed then.
+   * Adds a request, and replaces an older one of the same number. Returns false, and changes nothing, if the session or
+   * the node has reached its limit for the number or the memory of waiting requests.
    */
   add(requester: number, request: number, waiting: Waiting): boolean {
     const known = this.#requesters.get(requester)
@@ -145,7 +144,6 @@ export class WaitingRequests {
     }
   }
 
-  /** All requests for which `isWanted` returns true. */
   filter(isWanted: (waiting: Waiting) => boolean): [requester: number, request: number, waiting: Waiting][] {
     const found: [number, number, Waiting][] = []
     for (const [requester, { requests }] of this.#requesters) {

@@ -15,7 +15,8 @@
  */
 
 /**
- * Bytes that are copied at a time. A step is larger, up to PIECE_BYTES_MAX, when large writes have made more bytes due.
+ * The bytes that a compaction copies in one step. A step grows up to PIECE_BYTES_MAX if the copying has fallen behind
+ * the appends to the log.
  */
 const PIECE_BYTES = 256 * 1024
 const PIECE_BYTES_MAX = 4 * 1024 * 1024
@@ -25,10 +26,10 @@ const PIECE_BYTES_MAX = 4 * 1024 * 1024
  */
 const PAUSE_SHARE = 4
 const PAUSE_MS_MAX = 500
-/** Bytes that are copied for each byte that is appended. */
+/** How many bytes a running compaction copies for each byte that is appended to the log, so that it keeps up. */
 const COPY_SHARE = 1
 
-/** The log in which the compaction copies. */
+/** The part of the write-ahead log that throttling a compaction needs: its count of written bytes, and a pause. */
 export interface PacedLog {
   /** Bytes that were written and synced since the log was opened, copied ones included. */
   readonly written: number
@@ -38,9 +39,11 @@ export interface PacedLog {
 
 export class CompactionPace {
   readonly #log: PacedLog
-  /** The value of `log.written` when appended bytes were last added to `#owed`. */
+  /**
+   * The log's count of written bytes at the last check. The growth since then sets how much the compaction must copy.
+   */
   #seen: number
-  /** Bytes to copy before the next pause. */
+  /** The bytes that the compaction must copy before it may pause, in order to keep up with the appends to the log. */
   #owed = 0
   #isEnding = false
 
@@ -49,7 +52,7 @@ export class CompactionPace {
     this.#seen = log.written
   }
 
-  /** Bytes to copy in the next step. */
+  /** How many bytes the compaction should copy in its next step. */
   get pieceBytes(): number {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES, this.#owed))
   }

@@ -2,11 +2,12 @@
  * Frees disk space: removes segments in which nothing is needed any more, and rewrites segments in which little is
  * needed.
  *
- * Needed are the log from its first entry on, and the retained entries. To rewrite a segment, its needed entries are
- * written as retained entries at the end of the log, through the ordinary path of appends. So a crash at any point
- * leaves one copy or two, never none. The work is done in small steps, so that no append waits long, and is throttled
- * (compaction-pace.ts). Entries that become unneeded meanwhile are not freed by this run. So the sparsest segments come
- * first, and the run ends soon when another plan waits; that plan continues with the rest.
+ * The Raft log is needed from its first entry on, and so are the retained entries: older ones that messages still refer
+ * to. To rewrite a segment, its needed entries are written as retained entries at the end of the log, through the
+ * ordinary path of appends. So a crash at any point leaves one copy or two, never none. The work is done in small
+ * steps, so that no append waits long, and is throttled (compaction-pace.ts). Entries that become unneeded meanwhile
+ * are not freed by this run. So the sparsest segments come first, and the run ends soon when another plan waits; that
+ * plan continues with the rest.
  *
  * A segment is removed in this order: nothing points to it; the reads that might still use it have ended; the manifest
  * lists it as removed; then its file is deleted or becomes a spare (segment-spares.ts). If a crash leaves files that
@@ -58,24 +59,27 @@ export interface CompactionPlan {
    * which of their messages are needed. The argument has this plan's `live` entries and those that its `pinned` returns.
    */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
-  /** Returns true when a newer plan waits: no more segments are rewritten for this one. */
+  /**
+   * Returns true when a newer compaction is waiting. This one then ends early, and leaves the rest to the newer one.
+   */
   readonly isSuperseded?: () => boolean
-  /** The disk is nearly full: every unneeded file is deleted, and none becomes a spare. */
+  /**
+   * Whether the disk is nearly full. The files of removed segments are then all deleted, and none is kept for reuse.
+   */
   readonly isLowOnSpace?: boolean
 }
 
 export interface CompactionResult {
-  /** Segments that were removed. Their files are deleted or became spares. */
+  /** The number of log segments that the compaction removed. Their files were deleted or kept for reuse. */
   readonly removed: number
-  /** How many of the removed segments were rewritten first. */
+  /** How many of the removed segments still had needed entries, which were first copied to the end of the log. */
   readonly rewritten: number
   /** Size of the removed segments. */
   readonly bytesFreed: number
-  /** Bytes of the records that had to be written again. */
+  /** The bytes of needed records that the compaction copied to the end of the log. */
   readonly bytesCopied: number
 }
 
-/** The part of the log that a compaction uses. */
 export interface CompactedLog extends PacedLog {
   readonly reader: LogReader
   readonly catalog: SegmentCatalog
@@ -192,7 +196,7 @@ export class Compaction {
     }
   }
 
-  /** The segments that are worth rewriting, the sparsest first. */
+  /** Returns the log segments of which so little is needed that copying it pays off, the least needed first. */
   async #sparse(end: number): Promise<number[]> {
     const { catalog } = this.#log
     const uses = await this.#use()
@@ -224,7 +228,7 @@ export class Compaction {
     return all
   }
 
-  /** Rewrites the entries piece by piece, and removes each segment once all its entries are copied. */
+  /** Copies the needed entries of `victims` to the log's end in steps, and removes each segment once it is copied. */
   async #rewrite(
     victims: readonly number[],
     found: readonly Found[],
@@ -265,7 +269,7 @@ function* retainedIn(victims: readonly number[], found: readonly Found[]): Gener
   }
 }
 
-/** The entries that are written in one step. */
+/** The retained entries that a compaction copies to the end of the log in one step. */
 interface Piece {
   readonly locations: ReadonlyMap<GroupLog, PlacementBuilder>
   /** The number of segments whose last needed entry is copied in this step, so that they can be removed after it. */

@@ -14,7 +14,7 @@ export class DamagedLogError extends Error {
   readonly code = 'DamagedLog'
   override readonly name = 'DamagedLogError'
   readonly file: string
-  /** Bytes from the start of the file. */
+  /** Where the damage is, in bytes from the start of the file. */
   readonly offset: number
 
   constructor(file: string, offset: number, what: string) {

@@ -41,10 +41,15 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'genera
   readonly openStore: (directory: string) => Promise<Store>
   /** The group whose state the checkpoints hold. */
   readonly group: GroupId
-  /** The configuration names no other member. Used only where neither log nor checkpoint names the voters. */
+  /**
+   * Whether the configuration names no other member. If so, a damaged store is not quarantined without `acceptLoss`,
+   * and the node counts as the only voter unless log or checkpoint names the voters.
+   */
   readonly alone: boolean
   readonly clock: WalOptions['clock']
-  /** The operator accepts that damaged data is lost, though no other voter holds it. */
+  /**
+   * Set by a repair: open a damaged directory even if this node is the only voter, so that the damaged data is lost.
+   */
   readonly acceptLoss?: boolean
   /** Set when a restore from a backup opens the directory to fill it, so an unfinished restore is no error. */
   readonly isRestore?: boolean
@@ -80,7 +85,7 @@ export interface NodeStorage {
   clearDoubt(number: number): Promise<void>
   /** Bytes that may still be written to the disk. */
   freeBytes(): Promise<number>
-  /** Bytes that log, checkpoints and streams have written since the start. The disk rounds them up; that is not counted. */
+  /** The bytes written to the log, checkpoints and stream segments since the start, not rounded up to disk blocks. */
   writtenBytes(): number
   close(): Promise<void>
 }
@@ -311,7 +316,8 @@ class Opening {
     const [damage] = report.damages
     if (damage !== undefined) this.#refuseIfAlone(report.membership, damage)
     if (!report.forgets) return
-    // A log whose first entry is damaged may look empty, as if there had never been one.
+    // Record that this node belonged to a cluster, so that it never bootstraps another one. A log whose first entry is
+    // damaged may look empty, as if there had never been a cluster.
     if (report.membership !== undefined || (damage !== undefined && this.#identity.rebuilt))
       await this.#identity.markFounded()
     const what = damage === undefined ? 'the end of the log was torn' : `${damage.file}: ${damage.what}`

@@ -11,7 +11,7 @@ import type { EntryCutter } from './group/held-entries.ts'
 import { RECORD_HEADER_BYTES } from './log/record.ts'
 import type { SegmentInfo } from './log/segment-catalog.ts'
 
-/** Entries that are sampled per segment, and segments that are sampled between two evaluations. */
+/** How many entries of a segment are read to estimate the mean size of its needed messages. */
 const SAMPLES = 4
 const SEGMENTS_AT_ONCE = 64
 /** How many retained entries are scanned in one step, before other work may run. */
@@ -22,9 +22,9 @@ type Scheduler = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'
 
 interface SegmentEstimate {
   readonly segment: SegmentInfo
-  /** Bytes of the records of the group's retained entries. */
+  /** The bytes that the group's retained entries take in this segment, including their unneeded messages. */
   bytes: number
-  /** Needed messages in these entries. Infinite if an entry is needed as a whole. */
+  /** How many messages in the segment's retained entries are still needed. Infinite if an entry must stay whole. */
   messages: number
   /** The indexes of a few retained entries, spread over the segment, which are read to measure the message size. */
   readonly samples: LogIndex[]
@@ -35,7 +35,9 @@ export class ReclaimEstimate {
   readonly #cutter: EntryCutter
   readonly #scheduler: Scheduler
   readonly #estimates = new Map<number, SegmentEstimate>()
-  /** Segments of which no entry was read yet, those with the fewest messages last. */
+  /**
+   * The segments whose mean message size is still to be sampled. The last has the fewest needed messages, and is next.
+   */
   #unread: SegmentEstimate[] = []
 
   constructor(log: GroupLog, cutter: EntryCutter, scheduler: Scheduler) {
@@ -44,7 +46,7 @@ export class ReclaimEstimate {
     this.#scheduler = scheduler
   }
 
-  /** Counts the needed messages in these segments. */
+  /** Scans the retained entries of these segments to count their needed messages, and picks entries to sample. */
   async count(segments: readonly SegmentInfo[]): Promise<void> {
     for (const segment of segments) {
       this.#estimates.set(segment.sequence, { segment, bytes: 0, messages: 0, samples: [] })
@@ -67,7 +69,9 @@ export class ReclaimEstimate {
       .sort((a, b) => b.messages - a.messages)
   }
 
-  /** Bytes of the segment's retained records that cutting would free. 0 if that is not known yet. */
+  /**
+   * Estimates the bytes that removing unneeded messages from the segment's entries would free; 0 until it is sampled.
+   */
   savedIn(sequence: number): number {
     const found = this.#estimates.get(sequence)
     const messageBytes = found?.segment.messageBytes
@@ -91,7 +95,9 @@ export class ReclaimEstimate {
     return read
   }
 
-  /** Resolves in a later turn of the event loop. Returns whether to continue. */
+  /**
+   * Yields to the event loop. Resolves with false if the log has failed or is being closed, which ends the estimate.
+   */
   async #turn(): Promise<boolean> {
     await this.#scheduler.pause(0, 0)
     return !this.#scheduler.isEnding

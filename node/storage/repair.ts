@@ -38,7 +38,9 @@ export interface RepairOptions
    * what every start changes.
    */
   readonly acceptLoss: boolean
-  /** Reads the state in the checkpoint as a start does. Resolves with the reason if that fails. */
+  /**
+   * Tries to restore the machine's state from the checkpoint. Resolves with the reason if that fails, else undefined.
+   */
   readonly whyUnreadable?: (checkpoints: Checkpoints) => Promise<string | undefined>
   /** Resolves with the files of streams that neither the checkpoint nor the log needs. A start would delete them. */
   readonly unusedSegments?: (storage: NodeStorage) => Promise<string[]>
@@ -46,17 +48,17 @@ export interface RepairOptions
 
 /** The result of `repairNode`. */
 export interface RepairReport {
-  /** Undefined if the directory's node id cannot be determined. */
+  /** The id of the node that owns the data directory. Undefined if it cannot be determined. */
   readonly nodeId: string | undefined
   /** The damage that was found, one sentence each. */
   readonly findings: readonly string[]
-  /** What it means to accept the loss; undefined when there is nothing to accept. */
+  /** Explains to the operator what accepting the loss of data would do. Undefined if there is no loss to accept. */
   readonly meaning: string | undefined
-  /** The loss was accepted, so the node can be started. */
+  /** Whether this repair has accepted the loss of the damaged data, so that the node can be started. */
   readonly accepted: boolean
 }
 
-/** What was found, and what would be done if the loss is accepted. */
+/** The damage that a repair found in a data directory, and the action to take if the operator accepts the loss. */
 interface Diagnosis {
   readonly nodeId: string | undefined
   readonly findings: readonly string[]
@@ -197,7 +199,7 @@ interface LogFindings {
   readonly soleVoter: boolean | undefined
 }
 
-/** Opens the log as a start would, but ends before anything is changed. */
+/** Runs the log's recovery to find damage, but aborts it before it would repair or truncate anything. */
 async function inspectLog(
   options: RepairOptions,
   store: Store,

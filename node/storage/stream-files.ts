@@ -21,7 +21,10 @@ export class StreamFiles {
   readonly #writes = new Semaphore(1)
   /** The files that are open for reading, by name, the least recently read first. */
   readonly #open = new Map<string, File>()
-  /** Files whose directory entries this process has synced. A process that died may have left others (trap 25). */
+  /**
+   * The files whose directory entries this process has synced. Any other file's entry is synced before its first write,
+   * since a process that died may have left it visible but not durable (trap 25).
+   */
   readonly #synced = new Set<string>()
   #mayExist: boolean
   #isClosed = false

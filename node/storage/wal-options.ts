@@ -10,11 +10,11 @@ import { nothingRemoved, type SegmentManifest } from './store/segment-manifest.t
 export const walDefaults = {
   segmentBytes: 32 * 1024 * 1024,
   /**
-   * Share of a segment that entries leave free for the states of the groups at its start, which take tens of bytes
-   * each.
+   * The share of a segment that is reserved for the state records of the Raft groups, with which each segment begins.
+   * They take tens of bytes each.
    */
   openingShare: 1 / 16,
-  /** Size of one batch. Larger ones would make the next batches wait, and save hardly any syncs. */
+  /** The most bytes of records in one write to the log. More would delay the next write, and save hardly any syncs. */
   batchBytesMax: 8 * 1024 * 1024,
   idleMarkerMs: 50,
 }
@@ -25,7 +25,7 @@ export interface WalOptions {
   readonly directory: string
   readonly identity: LogIdentity
   readonly clock: Pick<Clock, 'now' | 'setTimer'>
-  /** The log was opened before, so its absence is damage. */
+  /** Whether an earlier start has opened the log, so that a missing log is damage and not a new node. */
   readonly mustExist?: boolean
   /** The newest checkpoint. Entries at or below it may be lost without harm. */
   readonly checkpoint?: {
@@ -42,8 +42,8 @@ export interface WalOptions {
   readonly segmentBytes?: number
   readonly batchBytesMax?: number
   /**
-   * After its last batch an idle log waits this long, then writes a marker. The marker proves to recovery that the
-   * batch was synced.
+   * After its last batch an idle log waits this long, then writes an empty batch (a marker). That proves to recovery
+   * that the last batch was synced.
    */
   readonly idleMarkerMs?: number
   /** Called after every sync, with the time that write and sync took and the bytes that they wrote. */

@@ -38,11 +38,10 @@ import { recoverWith, type WalOptions, walDefaults } from './wal-options.ts'
 export type { WalOptions } from './wal-options.ts'
 
 export interface WalStats {
-  /** Writes that were synced, markers included, since the log was opened. */
+  /** The number of batches that were written and synced since the log was opened, including empty ones. */
   readonly syncs: number
   readonly records: number
   readonly bytes: number
-  /** Segments that the log consists of. */
   readonly segments: number
 }
 
@@ -78,7 +77,7 @@ export class Wal implements SharedLog {
   readonly #marker: IdleMarker
   readonly #stats = { syncs: 0, records: 0, bytes: 0 }
   #running: Promise<void> | undefined
-  /** The appends of the batch that is being written. */
+  /** The appends of the batch that is being written, which are rejected if the write fails. */
   #inProgress: readonly PendingAppend[] = []
   /** Identifies the write that has begun and is not durable yet, so that a stalled write can be detected. */
   #pendingWrite: number | undefined
@@ -140,7 +139,10 @@ export class Wal implements SharedLog {
     }
   }
 
-  /** Writes the records that must be in the log before its first use. */
+  /**
+   * Finishes opening the log: records the damage that recovery accepted, gives a new log its first segment, and stores
+   * the commit index that the checkpoint implies.
+   */
   async #begin({ end, accepted }: Recovery): Promise<void> {
     if (accepted !== undefined) {
       const heads = [...this.#members.values()].map(({ state }) => ({ state, head: state.toRecord() }))
@@ -148,8 +150,8 @@ export class Wal implements SharedLog {
         state: new GroupState(noGroup),
         head: { type: RecordType.acceptedDamage, term: sequence, index: offset, body: Buffer.alloc(0) },
       }))
-      // These records show later recoveries that the missing entries stay missing, and that entries which do not
-      // connect to the log are void.
+      // Write each group's state and the accepted damage. These records show later recoveries that the missing entries
+      // stay missing, and that entries which do not connect to the log are invalid.
       await Promise.allSettled([...heads, ...noted].map((record) => this.#submitPlain(record)))
     }
     // Write a first batch, so that every log that was ever opened has a segment with a header. From now on the absence
@@ -178,8 +180,8 @@ export class Wal implements SharedLog {
   }
 
   /**
-   * Number of the write that has begun and is not durable yet, including the wait for its segment; undefined when there
-   * is none.
+   * A number that identifies the log's write in progress, so that a stalled disk can be detected. The write includes
+   * any wait for a new segment. Undefined if there is none.
    */
   get pendingWrite(): number | undefined {
     return this.#pendingWrite

@@ -24,14 +24,14 @@ import {
 import type { GroupBackfiller } from '../replica/ports.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
-/** The limits of one backfill. A larger message gets a backfill of its own. */
+/** The most bytes that one backfill copies from a segment to a group's queue. A larger message is copied alone. */
 const BACKFILL_BYTES_MAX = 512 * 1024
 const BACKFILL_MESSAGES_MAX = 4_096
-/** The most dead letters that are copied at once. Each needs a frame of its own. */
+/** The most dead letters that are copied into a stream at once. Each needs a frame of its own. */
 const BACKFILL_DEAD_LETTERS_MAX = 512
 /** A backfill that has not taken effect after this many milliseconds is proposed again. */
 const RETRY_MS = 1_000
-/** How many groups are checked in one event-loop turn. Each check may scan all partitions of a stream. */
+/** How many stream groups are checked for a backfill in one event-loop turn. Each check may scan all partitions. */
 const GROUPS_PER_TURN = 64
 
 export interface BackfillerOptions {
@@ -96,7 +96,7 @@ export class Backfiller implements GroupBackfiller {
 
   async #run(): Promise<void> {
     try {
-      // A Set is iterated in the order of insertion, including what is added meanwhile.
+      // This loop also visits the ids that are added while it awaits, since a Set is iterated in insertion order.
       for (const id of this.#due) {
         this.#due.delete(id)
         const plan = this.#options.machine.streamGroups.planBackfill(id)
@@ -115,7 +115,8 @@ export class Backfiller implements GroupBackfiller {
     const read = await reader
       .read(plan.segment, plan.offset, BACKFILL_BYTES_MAX, BACKFILL_MESSAGES_MAX)
       .catch((error) => {
-        // A page of the segment is missing. The next call of `check` tries again.
+        // A MeshError means that a page of the segment is not available yet. The next periodic `check` retries the
+        // backfill.
         if (!(error instanceof MeshError)) throw error
       })
     if (read === undefined || !this.#isLeading) return
@@ -145,7 +146,8 @@ export class Backfiller implements GroupBackfiller {
    */
   async #propose(frames: readonly Uint8Array[], isOver: () => boolean): Promise<void> {
     const { clock, propose, space } = this.#options
-    // The disks may have filled up during the read, and one message may be far larger than BACKFILL_BYTES_MAX.
+    // Check the free space again with the frames' real size: the disks may have filled up during the read, and one
+    // message may be far larger than BACKFILL_BYTES_MAX.
     if (space.isShortFor(frames.reduce((sum, { length }) => sum + length, 0))) return
     for (const frame of frames) propose(frame)
     await new Promise<void>((resolve) => {

@@ -11,7 +11,7 @@ export class LostMessages {
   /** The first bytes of a record whose prefix crosses a page boundary, and the number of the page that continues it. */
   #begun: { readonly page: number; readonly bytes: Uint8Array } | undefined
 
-  /** Scans consecutive pages, beginning with page number `first`. Pass the pages of one segment in ascending order. */
+  /** Counts the lost messages in consecutive pages from page number `first` on. Pass a segment's pages in order. */
   add(first: number, bytes: Uint8Array, isIntact: readonly boolean[]): void {
     for (const [i, isReadable] of isIntact.entries()) if (isReadable) this.#addPage(first + i, pageBytes(bytes, i))
   }

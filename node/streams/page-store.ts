@@ -19,11 +19,11 @@ import { Semaphore } from '../storage/log/semaphore.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
 import { checkPages, type PageRange, pageBytes, rangesOf } from './page.ts'
 
-/** The most page queries in flight at once. A peer would drop further queries. */
+/** The most queries for segment pages that this node has in flight to peers. A peer would drop further queries. */
 export const PULLS_MAX = 3
-/** A member that leaves a query unanswered this many times is skipped. */
+/** How often a query for segment pages is sent to a member that does not answer, before the next member is asked. */
 const TRIES_MAX = 2
-/** Backoff between two rounds while pages are still missing, milliseconds. */
+/** The first backoff of the background repair, which fetches missing segment pages from peers, milliseconds. */
 const BACKOFF_MS_MIN = 200
 const BACKOFF_MS_MAX = 5_000
 
@@ -31,7 +31,6 @@ export interface PageStoreOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly files: StreamFiles
-  /** The ids of the other members. */
   readonly others: () => readonly string[]
   readonly isConnected: (peer: string) => boolean
   readonly request: (
@@ -40,7 +39,10 @@ export interface PageStoreOptions {
     signal: AbortSignal,
     triesMax: number,
   ) => Promise<FetchAnswer | undefined>
-  /** Whether the sealer failed to write some of the file's pages below `end`, although the log has their messages. */
+  /**
+   * Whether pages of the file below `end` are unwritten because their messages had another size than the machine
+   * counted. The log still has these messages, so the pages do not count as lost.
+   */
   readonly isHeldBack: (name: string, end: number) => boolean
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
@@ -51,7 +53,7 @@ export interface PageStoreOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-/** Consecutive pages of a segment. */
+/** The result of reading consecutive pages of a stream segment: their bytes, and which of them are intact. */
 export interface ReadPages {
   readonly bytes: Uint8Array
   readonly isIntact: readonly boolean[]
@@ -71,7 +73,7 @@ export class PageStore {
   /** For each file, the number of leading pages that are either synced on this node or queued for repair. */
   readonly #written = new Map<string, number>()
   readonly #missing = new Map<string, Missing>()
-  /** The files that have lost pages or ranges. */
+  /** The segment files with messages that no member has any more. Each is logged once, and counted in the metrics. */
   readonly #lost = new Set<string>()
   /** The files whose last write was refused because the disk was full. */
   readonly #refused = new Set<string>()
@@ -88,7 +90,7 @@ export class PageStore {
     return { missing: this.#missing.size, lost: this.#lost.size, repaired: this.#repaired }
   }
 
-  /** Whether pages wait for disk space. */
+  /** Whether the last write to some segment file was refused because the disk was full. */
   get isOutOfSpace(): boolean {
     return this.#refused.size > 0
   }
@@ -103,7 +105,7 @@ export class PageStore {
     return [...this.#written.keys()]
   }
 
-  /** Whether the file is in use. False once it has been removed. */
+  /** Whether this node tracks the segment file. False once it has been removed, so that no late write recreates it. */
   has(name: string): boolean {
     return this.#written.has(name)
   }
@@ -116,7 +118,10 @@ export class PageStore {
     this.#written.set(name, Math.max(pages, this.writtenOf(name)))
   }
 
-  /** Writes the pages, or queues them for repair if the range has no bytes. Resolves with false if the disk is full. */
+  /**
+   * Writes sealed pages to the segment's file. If their content is unknown here, queues them to be fetched from peers.
+   * Resolves with false if the disk is full.
+   */
   put(segment: StreamSegment, range: PageRange, allBytes: number): Promise<boolean> {
     if (range.bytes === undefined && this.has(segment.name)) this.want(segment, range.page, range.page + range.count)
     return this.#write([range], allBytes)
@@ -175,7 +180,7 @@ export class PageStore {
     this.#lost.delete(name)
   }
 
-  /** Reports that the file has records with the flag "lost". Only the first call for a file is logged. */
+  /** Reports that the segment file has placeholders for messages that were lost before the seal. Logs once per file. */
   markLostRanges(name: string): void {
     if (this.#lost.has(name) || !this.has(name)) return
     this.#lost.add(name)
@@ -271,7 +276,7 @@ export class PageStore {
       if (signal.aborted) return
       for (const missing of [...this.#missing.values()]) await this.#repairFile(missing)
     }
-    // No await separates this line from the loop's last check, so `want` cannot add pages in between.
+    // Mark the repair as ended with no await after the loop's last check, so that no newly queued page is missed.
     this.#isRepairing = false
   }
 

@@ -22,7 +22,7 @@ export interface PageRange {
   readonly name: string
   readonly page: number
   readonly count: number
-  /** Undefined if this node does not have the content of these pages. */
+  /** The content of the pages. Undefined if this node does not have it. */
   readonly bytes: Uint8Array | undefined
 }
 
@@ -63,7 +63,7 @@ export function checkPages(name: string, page: number, count: number, bytes: Uin
   })
 }
 
-/** Splits pages into ranges with the same value of `isHeld`. A range whose pages are not held gets no bytes. */
+/** Splits consecutive pages into ranges whose content is all known or all unknown. Unknown ranges get no bytes. */
 export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: readonly boolean[]): PageRange[] {
   const ranges: PageRange[] = []
   for (let from = 0, to = 0; from < isHeld.length; from = to) {
@@ -83,13 +83,13 @@ export class PageWriter {
   readonly #name: string
   readonly #seed: number
   readonly #bufferPages: number
-  /** The number of the buffer's first page in the file. */
+  /** The page number in the segment file of the first page that is still buffered. */
   #first: number
   /** The number of pages that the file has after the seal. */
   readonly #end: number
   #buffer = new Uint8Array(0)
   #view = viewOf(this.#buffer)
-  /** For each page that was begun in the buffer, whether all its bytes are known. */
+  /** For each buffered page, whether its whole content is known. A page with messages that the log has lost is not. */
   #isWhole: boolean[] = []
   /** The number of payload bytes used in the current page. */
   #used = PAYLOAD_BYTES

@@ -10,12 +10,15 @@ import type { Entry, LogIndex } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
 import type { PageStoreOptions } from './page-store.ts'
 
-/** The total time that a pass waits for entries that no member sends, and the timeout of one query, milliseconds. */
+/**
+ * How long one pass of the sealer waits in all for peers to send log entries that this node has lost, milliseconds. It
+ * is also the timeout of one query.
+ */
 export const ENTRY_WAIT_MS = 5_000
-/** The pause before members are asked again, milliseconds. A member may be starting, or may not have the entry yet. */
+/** The pause before peers are asked again for a lost log entry, milliseconds. One may be starting, or lag behind. */
 const RETRY_MS = 250
 const TRIES_MAX = 2
-/** Damage often hits neighbouring entries, so a query asks for this many. */
+/** How many consecutive log entries are requested from a peer at once, since damage often hits neighbouring entries. */
 const QUERY_ENTRIES = 256
 
 /** The options for fetching entries from other members. Aborting `signal` ends any wait for them. */
@@ -32,7 +35,7 @@ const NO_ANSWER: Answer = { from: 0, to: Number.POSITIVE_INFINITY, entries: [] }
 
 export class PeerEntries {
   readonly #options: PeerEntriesOptions
-  /** The last answer of each member. */
+  /** The log entries that each member sent last. They are cached, because the next lost entry is often among them. */
   readonly #answers = new Map<string, Answer>()
   #waitedMs = 0
 

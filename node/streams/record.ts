@@ -25,7 +25,7 @@ import {
 const HAS_EXCHANGE = 1
 const HAS_KEY = 2
 const HAS_PRIORITY = 4
-/** A single-node cluster had already lost the messages when it wrote the record. The record has zeros instead. */
+/** Flags a record whose messages a single-node cluster had lost before it wrote the record. Zeros take their place. */
 const IS_LOST = 8
 const HAS_PREVIOUS = 16
 /** The record is the marker that ends a Kafka transaction. Its only message is empty. */
@@ -56,7 +56,7 @@ export interface StoredRange extends Origin {
   readonly isMarker: boolean
   readonly envelope: Envelope
   readonly previous: number | undefined
-  /** Views into the record's bytes. Undefined if the messages are lost. */
+  /** The record's messages, as views of its bytes. Undefined if they were lost before the record was written. */
   readonly messages: readonly Uint8Array[] | undefined
 }
 
@@ -101,7 +101,7 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
   return head
 }
 
-/** The leading bytes of a record that `readPrefix` needs. */
+/** How many leading bytes of a record hold its length, message count and flags, which `readPrefix` reads. */
 export const RECORD_PREFIX_BYTES = 7
 
 /** Returns the length of the record that begins with these bytes, and how many of its messages are lost (all or 0). */

@@ -17,7 +17,7 @@ import type { PageStore } from './page-store.ts'
 
 const BYTES_PER_SECOND = 10_000_000
 const STEP_PAGES = 256
-/** The pause before the first round, and between two rounds, milliseconds. */
+/** The delay from the start of the background check for disk damage to its first round, milliseconds. */
 export const SCRUB_START_MS = 10_000
 export const SCRUB_PAUSE_MS = 3_600_000
 
@@ -30,7 +30,7 @@ export interface ScrubberOptions {
   readonly signal: AbortSignal
 }
 
-/** Runs until the signal is aborted. */
+/** Verifies the log and all stream segments in throttled rounds, until the signal is aborted. */
 export async function scrub(options: ScrubberOptions): Promise<void> {
   const { clock, random, signal } = options
   await pause(clock, SCRUB_START_MS, signal)
@@ -68,6 +68,6 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     await pause(clock, (1_000 * count * PAGE_BYTES) / BYTES_PER_SECOND, signal)
   }
   if (lost.count > 0) pages.markLostRanges(segment.name)
-  // A seal may have added pages meanwhile, which this round has not checked.
+  // Clear a reported loss only if every page was checked: a seal may have added pages during this round.
   else if (isIntact && page >= Math.max(segment.pages, pages.writtenOf(segment.name))) pages.markIntact(segment.name)
 }

@@ -26,7 +26,7 @@ import { writtenRecord } from './written-record.ts'
 /** The most pages that are buffered for one seal, and for all seals of a pass together. */
 const BUFFER_PAGES_MAX = 256
 const ALL_BUFFER_PAGES = 8_192
-/** How many ranges are written between two checks of the time slice. */
+/** How many ranges of messages a seal encodes before it checks whether to yield to the event loop. */
 const RANGES_PER_CHECK = 256
 
 export interface SealSource {
@@ -37,10 +37,11 @@ export interface SealSource {
   readonly files: Pick<StreamFiles, 'read'>
   readonly peers?: Pick<PeerEntries, 'find'>
   /**
-   * Called if a range's size differs from the size that the machine counted, which is a bug. Its pages get no bytes.
+   * Called if a range of messages has another size than the machine counted, which is a bug. The pages that would hold
+   * the range are not written.
    */
   readonly onWrongSize?: (seal: Seal, range: StreamRange) => void
-  /** Called when a range of this seal is marked as lost. */
+  /** Called when a single-node cluster seals messages that its log has lost, and so writes a placeholder for them. */
   readonly onLost?: (seal: Seal) => void
 }
 
@@ -105,7 +106,8 @@ class SealJob {
   }
 
   /**
-   * Looks in the segment file and on peers for the next range, which the log has lost. Returns its messages or record.
+   * Recovers the seal's next range of messages, which the log has lost. Returns the record from the segment file if it
+   * was written before a restart, else the messages from a peer, or undefined if neither has them.
    */
   async recover(log: LogWindow): Promise<LoggedMessages | Uint8Array | undefined> {
     const [range, { files, isAlone, peers }] = [this.range!, this.#source]
@@ -135,7 +137,7 @@ class SealJob {
     return writer.drain()
   }
 
-  /** Writes a record. `size` is the record's size as the state machine counted it. */
+  /** Adds a record to the pages if it has the `size` that the state machine counted. Otherwise reports the mismatch. */
   #put(size: number, head: Uint8Array, messages: Uint8Array): void {
     if (head.length + messages.length === size) {
       this.#writer.put(head.length, head)
@@ -151,7 +153,7 @@ class SealJob {
 class LogWindow {
   readonly #bodies: BodyReader
   #fail: (error: unknown) => void = () => {}
-  /** The entry that `moveTo` asked for last. `entry` is undefined if this node does not have it. */
+  /** The log entry that is being sealed. `entry` is undefined if this node has lost it. */
   #wanted: { readonly index: number; readonly entry: Entry | undefined } | undefined
   #last: { readonly entry: Entry; readonly view: DataView; readonly frame: StoredFrame | undefined } | undefined
 

@@ -30,35 +30,42 @@ const WAITING_RANGES_MAX = 500_000
  * limit is higher than usual, so that the node can still apply an entry that deletes a stream.
  */
 const STALLED_RANGES_MAX = 4 * WAITING_RANGES_MAX
-/** A pass covers about this many files: it stops at the next boundary between entries. A new file costs two syncs. */
+/**
+ * The sealer takes seals for about this many segment files in one pass, which keeps readers' waits short: each new file
+ * costs two syncs. It may take more, since the seals of one log entry stay together.
+ */
 const PASS_FILES = 8
 /** The interval at which a write is retried while the disk is full, milliseconds. */
 const SPACE_RETRY_MS = 1_000
 
 export interface SealerOptions extends Omit<SealSource, 'clock' | 'peers'>, Omit<PeerEntriesOptions, 'signal'> {
   readonly pages: Pick<PageStore, 'put' | 'has' | 'markWritten' | 'writtenOf'>
-  /** Called when `isBehind` may have become false. */
+  /**
+   * Called when seals were finished or the disk turned out to be full, so that a paused node may apply entries again.
+   */
   readonly onProgress: () => void
-  /** Called when `isStalled` has become false. */
+  /** Called when the sealer no longer waits for disk space. */
   readonly onStallEnded: () => void
   readonly onFatal: (error: unknown) => void
 }
 
-/** Seals are numbered from 0, in the order in which they were added. */
+/** A seal with its number in arrival order, from 0, by which a checkpoint can wait for all earlier seals. */
 type NumberedSeal = Seal & { readonly number: number }
 
 export class Sealer {
   readonly #options: SealerOptions
   #waiting: NumberedSeal[] = []
-  /** The seals of the current pass. */
+  /** The seals whose pages are being written now, as opposed to those that still wait in the queue. */
   #writing: readonly Seal[] = []
-  /** Settles when the current pass has ended. */
+  /** Settles when the seals that are being written now are finished. Undefined while the sealer is idle. */
   #pass: Promise<void> | undefined
-  /** Aborts the current pass. */
+  /** Aborts the writing of the current seals when the node stops or installs a checkpoint. */
   #interrupt = new AbortController()
-  /** The readers that wait for the current pass. */
+  /**
+   * Callbacks that wake the reads which wait for unwritten pages, when a pass of the sealer ends or the disk is full.
+   */
   readonly #readers: (() => void)[] = []
-  /** The names of the files that the waiting readers need. */
+  /** The segment files that reads are waiting for. Their seals skip the queue, and are written in the next pass. */
   readonly #wanted = new Set<string>()
   #isStalled = false
   #bytes = 0
@@ -151,7 +158,7 @@ export class Sealer {
 
   async #run(): Promise<void> {
     const { clock, pages } = this.#options
-    // Wait one turn, so that the other seals of the same entry join this pass.
+    // Wait one event-loop turn, so that the other seals of the same log entry are written together with this one.
     await nextTurn(clock)
     if (this.#isStopped) return
     const seals = this.#dequeuePass()

@@ -6,20 +6,24 @@ import { PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { RecordReader, type StoredRange } from './record.ts'
 
-/** The page positions of this many readers are cached, so that their next reads need no search. */
+/**
+ * For this many readers of streams, the page at which the next read continues is cached, which saves a binary search.
+ */
 const POSITIONS_MAX = 1_024
-/** The most pages that are read at once in search of an intact one. */
+/** When a binary search of a segment hits a damaged page, it reads this many pages at a time to find an intact one. */
 const PROBE_PAGES_MAX = 64
 
 /** The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. */
 export type SegmentRead = { readonly ranges: readonly StoredRange[] } | { readonly lostUntil: number }
 
-/** The result of a search: the last intact page that matches, and the first offset of the next intact page. */
+/** The result of a binary search of a segment: the last intact page that matches, and the next intact page's offset. */
 interface Found {
   readonly page: number | undefined
   readonly offset: number
   readonly nextOffset: number
-  /** True if any damaged pages between these two pages are lost. False if a member may still send them. */
+  /**
+   * Whether damaged pages right after the found page, if any, are lost for good. False if a member may still send them.
+   */
   readonly isFinal: boolean
 }
 

@@ -8,8 +8,7 @@
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
  *    state that names it. A full disk is an exception to this and to invariant 2 (`#reclaim`).
  * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
- * which
- *    would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
+ *    which would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
  */
 
 import { decodeMembership, type InstallOffer, type LogIndex, type Membership } from '../../raft/index.ts'
@@ -33,11 +32,14 @@ import { type ScrubberOptions, scrub } from './scrubber.ts'
 import { Sealer, type SealerOptions } from './sealer.ts'
 import { SegmentReader } from './segment-reader.ts'
 
-/** The interval of the sweep that removes files whose last pin has expired, milliseconds. */
+/** How often segment files that no checkpoint, backup or reply needs any more are deleted, milliseconds. */
 const SWEEP_MS = 30_000
 /** How long a member may take to report its missing pages, milliseconds. The query is sent twice in this time. */
 const ANSWER_MS = 1_500
-/** The disk space that an install needs for the log, in addition to the segments: the size limit of all tails. */
+/**
+ * The disk space that installing a checkpoint needs for the log, besides the stream segments. It equals the size limit
+ * of the streams' unsealed messages.
+ */
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
 export interface StreamSegmentsOptions
@@ -54,7 +56,7 @@ export interface StreamSegmentsOptions
    * installing, by a running backup, or by a Redis reply that is being built.
    */
   readonly pinned: () => Iterable<StreamSegment>
-  /** The pinned segments that backups are reading. */
+  /** The segments that running backups are reading. Their files are kept even when the disk is full. */
   readonly backedUp: () => Iterable<StreamSegment>
   readonly isInstalling: () => boolean
 }
@@ -65,16 +67,21 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #options: StreamSegmentsOptions
   readonly #sealer: Sealer
   readonly #stop = new AbortController()
-  /** The segments of the checkpoints that are being created. */
+  /** The segments that checkpoints in progress refer to. Their files must not be removed meanwhile. */
   readonly #held = new Set<readonly StreamSegment[]>()
-  /** The segments of the last install. Their files survive a failed attempt, so the next attempt has less to fetch. */
+  /**
+   * The segments of the checkpoint that this node last began to install. Their files survive a failed attempt, so the
+   * next attempt has less to fetch.
+   */
   #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
   /**
    * For each file with a range whose size differs from the size that the machine counted (invariant 4): the first page
    * of the seal with that range.
    */
   readonly #wrongSizes = new Map<string, number>()
-  /** The total number of pages in all segments at the last call of `takeFreedBytes`. */
+  /**
+   * The pages of all segments when `takeFreedBytes` was last called. A decrease since then is space that can be freed.
+   */
   #pages: number
   #maySweep = false
   #isListed = false
@@ -113,8 +120,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #isHeldBack = (name: string, end: number): boolean => end > (this.#wrongSizes.get(name) ?? end)
 
   /**
-   * Whether no checkpoint may be made, because a seal waits for disk space or has a range of the wrong size (invariants
-   * 1 and 4).
+   * Whether checkpoints must wait, because a seal lacks disk space or its messages have another size than the machine
+   * counted. A checkpoint would let the log drop messages that are in no segment file yet.
    */
   get holdsBackCheckpoints(): boolean {
     return this.isStalled || this.hasWrongSizes
@@ -137,7 +144,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return new Set([...this.pages.missingNames(), ...uncopied.map(({ name }) => name)]).size
   }
 
-  /** The segments of the last install, as long as its checkpoint is newer than the machine's state. */
+  /** The segments of the checkpoint that is being installed; undefined once the machine has reached its index. */
   get #ahead(): readonly StreamSegment[] | undefined {
     return this.#options.machine.appliedIndex < (this.#staged?.index ?? 0) ? this.#staged?.segments : undefined
   }
@@ -152,7 +159,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRanges + this.#sealer.bytes
   }
 
-  /** Checks that the files are as long as the checkpoint says. No page is read. */
+  /**
+   * Starts the periodic cleanup and scrub, and queues segment files that are shorter than the checkpoint says for
+   * repair. Reads no pages. Does nothing on a node without streams.
+   */
   start(): void {
     const { machine } = this.#options
     if (machine.streams.allInfo().length === 0) return
@@ -191,8 +201,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   async fetch(segments: readonly StreamSegment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
-    // The leader may have joined after the checkpoint's membership. Ask the leader first, because it keeps the
-    // checkpoint pinned only while it gets queries.
+    // Fetch pages from the leader, which the checkpoint's membership may not list yet, and from the listed members. Ask
+    // the leader first, because it keeps the checkpoint pinned only while it gets queries.
     const others = [...new Set([from.id, ...otherMembers(decodeMembership(mark.membership.data), this.#options.own)])]
     const keepPin = this.#pinKeeper(from.id, signal)
     const left = segments.values()
@@ -232,7 +242,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { what: 'pages', isFinal, bytes }
   }
 
-  /** Returns the value of `incomplete` on the given member, or 0 if the member is down or does not answer in time. */
+  /** Returns how many segments on that member still miss pages, or 0 if it is down or does not answer in time. */
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, request } = this.#options
     // Do not ask if the cluster has no stream segments: the member may then run a release that does not know the query.
@@ -278,14 +288,17 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async #checkSizes(segments: readonly StreamSegment[]): Promise<void> {
     for (const segment of segments) {
       const pages = Math.floor((await this.#options.files.size(segment.name)) / PAGE_BYTES)
-      // The file may have been removed meanwhile.
+      // A file that was removed during this check is not damaged, so skip it like a complete one.
       if (pages >= segment.pages || this.pages.writtenOf(segment.name) === 0) continue
       this.#options.logger.error('a segment of a stream is missing or too short', { name: segment.name })
       this.pages.want(segment, pages, segment.pages)
     }
   }
 
-  /** Starts the sweep and the scrub. They start on demand, so that a node without streams has no timers for them. */
+  /**
+   * Starts the periodic removal of unused segment files and the check for damaged pages. They start on demand, so that
+   * a node without streams has no timers for them.
+   */
   #startUpkeep(): void {
     const { clock, log, machine, random } = this.#options
     const { signal } = this.#stop
@@ -310,7 +323,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return unused.length > 0
   }
 
-  /** Registers the files that previous boots of the node have left on disk. */
+  /** Registers the segment files that previous boots have left on disk, so that unneeded ones can be removed. */
   async #list(): Promise<void> {
     if (this.#isListed) return
     this.#isListed = true

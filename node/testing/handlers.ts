@@ -18,7 +18,8 @@ export class Handlers {
    * others. Rejects with Timeout after `timeoutMs` of real time.
    */
   async done(flush: () => Promise<void>, timeoutMs: number): Promise<void> {
-    // The code that started a `for await` loop has the same async context as the loop's body, so loops are always awaited.
+    // A handler that calls this must not wait for itself. Bodies of `for await` loops are still waited for: the code
+    // that started the loop has the same async context, so the caller may not be the body.
     const waiting = callers().filter(({ isLooped }) => !isLooped)
     for (const task of waiting) task.tasks.startWaiting(task)
     let timer: NodeJS.Timeout | undefined

@@ -26,7 +26,10 @@ const SETTLED_MS = 2_000
  * passed by mistake.
  */
 const ADVANCE_MS_MAX = 366 * 24 * 3_600_000
-/** The error for a fake `process.nextTick`, such as the one of Jest's option `enableGlobally`. */
+/**
+ * The error message for a test runner that replaced `process.nextTick` before the import, as Jest's `enableGlobally`
+ * does.
+ */
 const FAKE_TICKS =
   "process.nextTick was a fake already when 'meshmq/testing' was imported: leave it real (in Jest: doNotFake: ['nextTick']), or use fake timers after the import"
 
@@ -73,8 +76,7 @@ export class TestMesh implements AsyncDisposable {
    * `meshmq/testing` was imported.
    */
   static async start(options?: TestMeshOptions): Promise<TestMesh> {
-    // If this method is used as a test hook, its argument is the runner's context, whose other fields mean nothing
-    // here.
+    // Read only `now`, and reject no unknown option: as a test hook, this method gets the test runner's context.
     const now = isOptions(options) ? (options as TestMeshOptions).now : undefined
     const clock = new TestClock(now === undefined ? undefined : time('now', now))
     let isTicking = false

@@ -34,11 +34,13 @@ interface Timer {
 export class TestClock implements Clock {
   readonly isVirtual = true
   #nowMs = 0
-  /** The last time at which the test ran, or a timer fired that is not periodic. */
+  /**
+   * The virtual time of the last activity other than a periodic timer. Some time after it, those timers are postponed.
+   */
   #activeMs = 0
-  /** The wall clock shows this time until `startWall`, and runs from there. */
+  /** The wall-clock time at which the test begins. The wall clock stays there while the node starts. */
   readonly #wallStartMs: number
-  /** The virtual time at which `startWall` was called. */
+  /** The virtual time at which the wall clock began to run; infinite while the node is still starting. */
   #wallSinceMs = Number.POSITIVE_INFINITY
   /** The pending timers, in the order in which they fire. */
   readonly #timers: Timer[] = []
@@ -92,7 +94,7 @@ export class TestClock implements Clock {
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms
     await this.#run(endMs)
-    // If the mesh was closed meanwhile, more time may have passed.
+    // Never set the time back: closing the mesh during this call may have advanced it beyond `endMs`.
     this.#nowMs = Math.max(this.#nowMs, endMs)
     // Runs the timers that were postponed while the clock advanced.
     await this.flush()
@@ -110,7 +112,7 @@ export class TestClock implements Clock {
     return promise
   }
 
-  /** No timer fires any more. */
+  /** Stops the clock when the mesh closes, so that pending and later timers never fire. */
   stop(): void {
     this.#isStopped = true
   }
@@ -145,7 +147,7 @@ export class TestClock implements Clock {
     if (this.#remove(timer) && !this.#isStopped) timer.fire()
   }
 
-  /** Returns false if the timer has fired or was cancelled. */
+  /** Removes a pending timer. Returns false if it has already fired or was cancelled. */
   #remove(timer: Timer): boolean {
     const at = this.#timers.indexOf(timer)
     if (at >= 0) this.#timers.splice(at, 1)

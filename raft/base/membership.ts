@@ -17,9 +17,9 @@ export interface Member {
 }
 
 export interface Membership extends Electorate<Member> {
-  /** Created once, by the leader that wrote entry 1. */
+  /** The cluster's unique id. Its first leader generates it for log entry 1, and it never changes. */
   readonly clusterId: string
-  /** Learners get the log and answer vote requests (trap 17). They never count and never campaign. */
+  /** The members that get the log and answer vote requests (trap 17), but count in no quorum and never campaign. */
   readonly learners: readonly Member[]
   /**
    * The version of the rules by which the state machine applies the entries after this one. Absent: the first version.
@@ -45,15 +45,15 @@ export function isVoter(membership: Membership, member: Member): boolean {
   return isAmong(membership.voters, member) || isAmong(membership.votersOutgoing, member)
 }
 
-/** Whether this id is listed, but only under other incarnations (trap 19). */
+/** Whether the membership lists this node id only with other incarnations, as after a wiped disk (trap 19). */
 export function isImpostor(membership: Membership, { id, incarnation }: Member): boolean {
   const known = allMembers(membership).filter((member) => member.id === id)
   return known.length > 0 && !known.some((member) => member.incarnation === incarnation)
 }
 
 /**
- * The format without a machine version. Releases that know only this format stop at any other, before they apply an
- * entry.
+ * The first encoding of a membership, without a machine version. Releases that know only this format stop at any other,
+ * before they apply an entry.
  */
 const FIRST_FORMAT_VERSION = 1
 /**
@@ -94,8 +94,8 @@ function putString(bytes: number[], text: string): void {
 }
 
 /**
- * Throws InvariantError if the bytes have another version or shape. The log is checksummed, so such bytes are not
- * damaged but were written this way.
+ * Decodes the data of a membership entry. Throws InvariantError for an unknown version or shape: the log is
+ * checksummed, so such bytes are not damaged but were written this way.
  */
 export function decodeMembership(data: Uint8Array): Membership {
   const reader = new Reader(data)
@@ -161,7 +161,7 @@ class Reader {
 export class MembershipHistory {
   readonly #held: { readonly entry: Entry; readonly membership: Membership }[] = []
 
-  /** Undefined until entry 1 is held. */
+  /** The newest membership in the log, committed or not. Undefined until this node has the cluster's first entry. */
   get current(): Membership | undefined {
     return this.#held.at(-1)?.membership
   }

@@ -32,11 +32,14 @@ export interface VoteRequest extends Envelope {
   readonly bootstrap?: readonly NodeId[]
   /** Set in a leadership transfer. The leader's lease is then no reason to reject the vote (dissertation §4.2.3). */
   readonly transfer?: true
-  /** The candidate's doubt number (see ResponseEnvelope); 0 if there is none. The response echoes it. */
+  /**
+   * Identifies the candidate's possible loss of synced data; 0 if there is none. The response echoes the number, so
+   * that the candidate can ignore votes that it requested before a loss.
+   */
   readonly doubt: number
 }
 
-/** A response, which also reports whether its sender is in doubt. */
+/** The fields of every response, which also reports whether its sender may have lost synced data (is in doubt). */
 interface ResponseEnvelope extends Envelope {
   /**
    * Not 0 if the sender may have lost synced entries, votes or terms. The number identifies the loss. See
@@ -85,7 +88,10 @@ export interface Heartbeat extends Envelope {
    * entries that it may not hold (trap 6).
    */
   readonly commit: LogIndex
-  /** The number of the leader's newest ReadIndex round. Numbers increase, and the response echoes this one. */
+  /**
+   * The number of the leader's newest round of heartbeats for linearizable reads. The response echoes it, and a quorum
+   * of echoes confirms that the sender still led when the round began.
+   */
   readonly round: number
   /**
    * Tells a receiver that may have lost data (is in doubt) that the leader trusts it again: the number of the doubt

@@ -6,7 +6,7 @@ export interface RaftTuning {
   /** A follower campaigns after this many ticks without a leader, or up to twice as many, at random. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
-  /** The most data in one append. A single entry that is larger is sent alone (trap 45). */
+  /** The most bytes of entries in one AppendEntries message. A larger entry is sent alone (trap 45). */
   readonly appendBytesMax: number
   /** The most unacknowledged data per peer. Beyond it the leader waits for responses (trap 13). */
   readonly inflightBytesMax: number
@@ -37,7 +37,7 @@ export const RAFT_DEFAULTS: RaftTuning = {
 
 export interface RaftOptions {
   readonly id: NodeId
-  /** The incarnation of this node's data directory. */
+  /** The id of this node's data directory. It tells a wiped node from the earlier member with the same node id. */
   readonly incarnation: Incarnation
   /** The ids of all configured members, this one included, in any order. Used only until the log names the members. */
   readonly memberIds: readonly NodeId[]
@@ -53,7 +53,7 @@ export interface RaftOptions {
   readonly bootstrapped?: boolean
   /** Returns a random number, uniform in [0, 1). */
   readonly random: () => number
-  /** Called once per cluster, by the leader that wins the first election. */
+  /** Generates the id of a new cluster. Only the leader that wins the first election calls it. */
   readonly generateClusterId: () => string
   /**
    * Returns the machine version of a new cluster. Called together with `generateClusterId`. Without this function, or

@@ -41,9 +41,10 @@ export interface RecoveredLog {
 export interface LogStorage {
   recovered(): RecoveredLog
   /**
-   * Writes the hard state and then the entries, in one batch (trap 2). If `entries[0].index` is at or below the last
-   * index, the log is truncated there first. Resolves when this batch and all earlier ones are synced. Calls may
-   * overlap: they take effect, and their promises resolve, in the order of the calls.
+   * Writes the hard state and then the entries, so that no entry is durable before the hard state (trap 2). If
+   * `entries[0].index` is at or below the last index, the log is truncated there first. Resolves when this batch and
+   * all earlier ones are synced. Calls may overlap: they take effect, and their promises resolve, in the order of the
+   * calls.
    */
   append(batch: { readonly hardState?: HardState; readonly entries: readonly Entry[] }): Promise<void>
   /**
@@ -93,7 +94,6 @@ export interface RoleChange {
 export interface InstallOffer {
   /** The leader. The checkpoint can be fetched from it. */
   readonly from: Member
-  /** The leader's term. */
   readonly term: Term
   readonly mark: SnapshotMark
 }
@@ -101,7 +101,7 @@ export interface InstallOffer {
 /** The replicated state machine and its host. The driver passes each committed entry once per process, in log order. */
 export interface StateMachine {
   apply(entry: Entry): void
-  /** While it is true, committed entries wait. The host calls RaftDriver.resume() when it has become false. */
+  /** While this is true, the driver applies no committed entries. Call RaftDriver.resume() when it has become false. */
   readonly isPaused?: boolean
   onRoleChange(change: RoleChange): void
   /**
@@ -110,11 +110,14 @@ export interface StateMachine {
    * each time the mark may be a newer one.
    */
   onInstall(offer: InstallOffer): void
-  /** The doubt with this number is over, so the host may remove its record from disk. */
+  /**
+   * Called when the cluster trusts this node again after a possible loss of data. The node may then delete its durable
+   * record of that loss, which has the number `doubt`.
+   */
   onTrusted(doubt: number): void
   /**
-   * There is proof that this node has lost synced state. The host must record a new doubt durably, and then call
-   * RaftDriver.beginDoubt().
+   * Called when there is proof that this node has lost synced state. The node must record the loss durably under a new
+   * number, and then pass that number to RaftDriver.beginDoubt().
    */
   onDataLoss(why: string): void
 }

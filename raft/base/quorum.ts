@@ -6,7 +6,10 @@
  * any type.
  */
 
-/** The members that count. During a joint change both lists are non-empty, and a quorum is a majority of each list. */
+/**
+ * The voters from which quorums are formed. During a joint membership change, a quorum is a majority of the new voters
+ * and also a majority of the old ones.
+ */
 export interface Electorate<M> {
   readonly voters: readonly M[]
   /** The voters before a joint change; empty if no such change is in progress. */
@@ -27,8 +30,8 @@ export function reachedByQuorum<M>(electorate: Electorate<M>, reachedBy: (member
 }
 
 /**
- * Compares each member with every other one. A leader calls this for every response of a peer. For the few members of
- * a cluster, comparing is cheaper than sorting, and it allocates nothing.
+ * Returns the greatest value that a majority of the members has reached. It compares each member with every other one:
+ * a leader calls this for every response, and for few members that is cheaper than sorting and allocates nothing.
  */
 function reachedByMajority<M>(members: readonly M[], reachedBy: (member: M) => number): number {
   if (members.length === 0) return Number.POSITIVE_INFINITY

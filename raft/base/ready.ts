@@ -14,7 +14,7 @@ export interface PersistToken {
   readonly lastTerm: Term
 }
 
-/** The result of readIndex(requestId). */
+/** The answer to a request for a linearizable read (`Raft.readIndex`): how far the log must be applied first. */
 export interface ReadResult {
   readonly requestId: number
   /** The index that must be applied before reading. -1: no leader was available, retry with a new id. */
@@ -22,7 +22,8 @@ export interface ReadResult {
 }
 
 /**
- * Entries for a slow peer that are no longer in memory. Read them, and pass this request and the entries to loaded().
+ * Asks the driver to read entries from storage that a lagging peer needs and that are no longer in memory. The driver
+ * passes this request and the entries to `Raft.loaded`.
  */
 export interface LoadRequest {
   readonly peer: Member
@@ -32,8 +33,8 @@ export interface LoadRequest {
 }
 
 /**
- * One batch of work. "Synced" means that storage has confirmed the write of this Ready and of all Readies taken before
- * it.
+ * One batch of work that the Raft core hands to its driver: what to write, send and apply. A Ready is "synced" when
+ * storage has confirmed its write and those of all earlier Readies.
  */
 export interface Ready {
   /**
@@ -68,18 +69,20 @@ export interface Ready {
    * holds them. Entries that are not in memory are in storage.
    */
   readonly committed: { readonly first: LogIndex; readonly last: LogIndex } | undefined
-  /** ReadIndex results. They need no sync. Each read waits until `index` is applied. */
+  /**
+   * The answers to requests for linearizable reads. They need no sync, but each read waits until its index is applied.
+   */
   readonly reads: readonly ReadResult[]
   /** Entries to read from storage, at any time. Storage also returns entries that are appended but not synced yet. */
   readonly loads: readonly LoadRequest[]
-  /** Set when the leadership has changed. */
+  /** The node's new role, term and known leader, if any of these or `established` has changed since the last Ready. */
   readonly leadership: RoleChange | undefined
   /** The leader's newest offer of a checkpoint, if it made one. */
   readonly install: InstallOffer | undefined
-  /** The number of this node's doubt if that doubt has ended; else 0. */
+  /** Not 0 if the cluster trusts this node again after a possible data loss: the number that identified that loss. */
   readonly trusted: number
   /**
-   * The reason, if there is proof that this node has lost synced state. The core sends nothing until a new doubt is
+   * The reason, if there is proof that this node has lost synced state. The core then sends nothing until the loss is
    * recorded durably and beginDoubt() is called.
    */
   readonly dataLoss: string | undefined

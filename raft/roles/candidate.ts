@@ -47,8 +47,8 @@ export function handleTimeoutNow(state: RaftState, leader: Member): void {
 }
 
 /**
- * Handles a vote response of the current term, or a response to the pre-vote in progress. A response to a request from
- * before this node's doubt does not count (doubt.ts). Returns true if the response wins the election.
+ * Handles a response to the vote or pre-vote in progress. It does not count if this node has lost data since it sent
+ * the request (doubt.ts). Returns true if the response wins the election.
  */
 export function handleVoteResponse(state: RaftState, message: VoteResponse): boolean {
   if (state.role !== (message.pre ? 'preCandidate' : 'candidate')) return false
@@ -64,8 +64,8 @@ export function handleVoteResponse(state: RaftState, message: VoteResponse): boo
 }
 
 /**
- * This node's vote for itself is synced, so it counts now (trap 4 holds for votes too). Returns true if it wins the
- * election.
+ * Counts this node's vote for itself, which must be synced first: otherwise a crash could let it vote twice in the term
+ * (trap 4). Returns true if that wins the election.
  */
 export function countOwnVote(state: RaftState): boolean {
   voteForSelf(state)

@@ -45,7 +45,10 @@ function isUnanimous(state: RaftState): boolean {
   return electors(state).every((member) => voteOf(state, member)?.granted === true)
 }
 
-/** How a member's response counts: granted (true), rejected (false), or not yet (undefined). */
+/**
+ * How a member's vote counts: granted (true), rejected (false), or not yet (undefined). A vote granted by a member that
+ * may have lost data counts only if all voters grant theirs.
+ */
 export function countedVote(state: RaftState, member: Member): boolean | undefined {
   const vote = voteOf(state, member)
   if (vote === undefined || vote.doubt === 0 || !vote.granted) return vote?.granted
@@ -63,8 +66,8 @@ function electors({ membership }: RaftState): readonly Member[] {
 }
 
 /**
- * Records the doubts that the voters reported with their votes. Called when the election is won and the first entry of
- * the term is appended.
+ * Notes for a new leader which voters reported a possible data loss with their votes. They count in quorums at once
+ * only if the election was unanimous. Called after the first entry of the term is appended.
  */
 export function recordDoubts(state: RaftState): void {
   const counts = isUnanimous(state)
@@ -77,8 +80,9 @@ export function recordDoubts(state: RaftState): void {
 // ---- responses to a leader
 
 /**
- * Handles the doubt that a peer reports in a response. Returns false if the peer sent the response before it lost data,
- * so that it does not describe the peer's current disk. Called for each response, so the common case comes first.
+ * Handles the number by which a peer's response reports a possible data loss (its doubt). Returns false if the peer
+ * sent the response before its latest loss, so that it does not describe the peer's current disk. Called for each
+ * response, so the common case comes first.
  */
 export function handleReportedDoubt(state: RaftState, progress: Progress, doubt: number): boolean {
   if (doubt === progress.doubt) return true
@@ -93,13 +97,17 @@ export function handleReportedDoubt(state: RaftState, progress: Progress, doubt:
 const NO_DATA = new Uint8Array(0)
 
 /**
- * Whether this leader knows that the peer's doubt is over. Once true, it stays true until the peer reports a new doubt.
+ * Whether a peer that may have lost data can be trusted again: it holds a committed entry that was appended after the
+ * leader learned of the loss. This stays true until the peer reports a new loss.
  */
 function isDoubtOver(state: RaftState, { doubt, matchIndex, provingIndex }: Progress): boolean {
   return doubt !== 0 && matchIndex >= provingIndex && state.log.commitIndex >= provingIndex
 }
 
-/** Counts the peer again if its doubt is over. Returns the number of that doubt, for the next heartbeat; else 0. */
+/**
+ * Lets a peer that may have lost data count in quorums again, once it can be trusted. Returns the number of that loss,
+ * which the next heartbeat reports to the peer; else 0.
+ */
 export function settleDoubt(state: RaftState, progress: Progress): number {
   if (!isDoubtOver(state, progress)) return 0
   progress.counts = true
@@ -107,8 +115,8 @@ export function settleDoubt(state: RaftState, progress: Progress): number {
 }
 
 /**
- * Ends this leader's own doubt when the first entry of its term is committed and synced here. A leader in doubt was
- * elected by all voters.
+ * Clears this leader's own mark of possible data loss once the first entry of its term is committed and synced here.
+ * That is safe because a leader with such a mark was elected by all voters.
  */
 export function settleOwnDoubt(state: RaftState): void {
   const { log, leadIndex } = state

@@ -89,7 +89,8 @@ function rejectAppend(state: RaftState, message: AppendRequest): void {
 /** Handles a heartbeat of the current term's leader. The response needs no sync: it claims nothing about the disk. */
 export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   if (message.trusted !== 0 && message.trusted === state.doubt) state.endDoubt()
-  // The leader's commit index relies on entries that this node acknowledged. A node in doubt may have lost some.
+  // Adopt the heartbeat's commit index only if this node has lost no data (is not in doubt), since that index relies on
+  // the entries that this node acknowledged.
   if (state.doubt === 0 && !adoptCommit(state, message)) return
   state.send(senderOf(message), { type: 'heartbeatResponse', round: message.round, doubt: state.doubt })
 }

@@ -75,7 +75,7 @@ export function offerCheckpoint(state: RaftState, progress: Progress): void {
 // ---- follower
 
 /**
- * Handles an offer of the current term's leader. If this log holds the checkpoint's entry, the node acknowledges it and
+ * Handles the leader's offer of a checkpoint. If this log holds the checkpoint's entry, the node acknowledges it and
  * gets the rest as entries. Every other offer goes to the host, repeated ones too: a host that has given up on an
  * earlier offer begins again, and a host that is still fetching ignores the repetition.
  */
@@ -108,7 +108,7 @@ export function install(state: RaftState, mark: SnapshotMark): boolean {
   }
   invariant(state.role !== 'leader', () => `a leader lacks the committed entry ${mark.index} of term ${mark.term}`)
   invariant(mark.term <= state.term, () => `a checkpoint of term ${mark.term} before term ${state.term}`)
-  // A campaign was based on the old log and its members, so it ends. A follower keeps its leader.
+  // End any election campaign, since it was based on the log and members that the checkpoint replaces.
   if (state.role !== 'follower') state.becomeFollower(state.term)
   log.reset(mark)
   state.memberships.reset(mark.membership)

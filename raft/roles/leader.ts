@@ -93,14 +93,14 @@ export function leaderDueTicks(state: RaftState): number {
   )
 }
 
-/** The next tick at which a commit index must be sent to a peer. */
+/** The earliest tick at which a peer must be sent the new commit index in an empty append; Infinity if none must. */
 function noticeTick(state: RaftState): number {
   let first = Number.POSITIVE_INFINITY
   for (const progress of state.progress) if (progress.noticeTick < first) first = progress.noticeTick
   return first
 }
 
-/** The last tick at which a quorum was active. */
+/** The latest tick since which a quorum has responded to this leader. It steps down if that is too long ago. */
 function quorumActiveTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }
@@ -164,8 +164,8 @@ function advanceCommit(state: RaftState): void {
 }
 
 /**
- * More of this node's log is synced. The others may already have committed the entry that ends this node's doubt, so
- * the doubt is checked even if nothing new is committed.
+ * Called when more of the leader's own log is synced. That may commit entries. Even if it does not, it may end the
+ * leader's own doubt (possible data loss), which waits for the term's first entry to be synced here.
  */
 export function handleSynced(state: RaftState): void {
   advanceCommit(state)
@@ -174,7 +174,10 @@ export function handleSynced(state: RaftState): void {
 
 // ---- replication
 
-/** Sends each peer the entries that its window allows. Called once per event-loop turn, so entries share an append. */
+/**
+ * Sends each peer new entries, up to its limit of unacknowledged bytes. Called once per event-loop turn, so that
+ * entries share an append.
+ */
 export function replicate(state: RaftState): void {
   state.replicationDue = false
   for (const progress of state.progress) replicateTo(state, progress)
@@ -228,14 +231,14 @@ function requestLoad(state: RaftState, progress: Progress): void {
   })
 }
 
-/** Sends the entries that the driver has read for requestLoad(). */
+/** Sends a lagging peer the entries that the driver has read from storage for it. */
 export function handleLoaded(state: RaftState, request: LoadRequest, entries: readonly Entry[]): void {
   const progress = state.progressOf(request.peer)
   if (progress === undefined || state.term !== request.term) return
   progress.loading = false
   state.replicationDue = true
-  // The peer's progress may have changed during the read: the next replicate() then starts at the new next index. Or
-  // the entries were compacted, and with them the previous term that an append must carry.
+  // Drop the loaded entries if the peer's progress changed during the read: the next replicate() starts at its new next
+  // index. Also drop them if they were compacted, since an append needs the term of the entry before them.
   if (progress.nextIndex !== request.from || !progress.maySend || request.from <= state.log.baseIndex) return
   // If a checkpoint reflects the unreadable entry, the peer gets a checkpoint, and the damage is no reason to stop.
   // Storage itself reports damage to entries that no checkpoint reflects (trap 22).
@@ -303,8 +306,8 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   if (progress === undefined) return
   state.replicationDue = true
   progress.probeSent = false
-  // If all appends of the window were lost, no response would ever come. An empty append at the window's end detects
-  // that (trap 14).
+  // If all appends in flight to this peer were lost, no response would ever come. So send an empty append that follows
+  // them, which the peer then rejects (trap 14).
   const isEndKnown = progress.nextIndex > state.log.baseIndex
   const isWaiting = progress.mode === 'replicate' && progress.matchIndex < progress.nextIndex - 1
   if (isWaiting && isEndKnown) sendAppend(state, progress, [])
@@ -313,7 +316,10 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   advanceTransfer(state)
 }
 
-/** The link to a peer was lost or is new, so messages in flight may not have arrived. */
+/**
+ * Restarts replication to a peer whose link was lost or is new, since messages in flight may not have arrived. Also
+ * aborts a leadership transfer to that peer.
+ */
 export function restartPeer(state: RaftState, peer: Member['id']): void {
   for (const progress of state.progress) if (progress.member.id === peer) progress.restart()
   if (state.transfer?.to.id === peer) state.transfer = undefined
@@ -332,12 +338,15 @@ export function requestRead(state: RaftState, requestId: number, from: Member | 
   if (!state.reads.add(request)) state.respondToRead(request, -1)
 }
 
-/** Whether a round should begin: a reader waits, and the commit index is known to be current (trap 10). */
+/**
+ * Whether to send a round of heartbeats that confirms the leadership for waiting linearizable reads. The leader must
+ * first have committed an entry of its term, so that its commit index is current (trap 10).
+ */
 export function isReadRoundDue(state: RaftState): boolean {
   return state.reads.hasWaiting && state.log.commitIndex >= state.leadIndex
 }
 
-/** Begins one round for all waiting read requests. Its heartbeats are sent now, not with the next regular ones. */
+/** Sends one round of heartbeats at once, to confirm the leadership for all waiting linearizable reads. */
 export function beginReadRound(state: RaftState): void {
   state.reads.beginRound(state.log.commitIndex)
   sendHeartbeats(state)

@@ -68,8 +68,9 @@ const REMOVED_PEERS_MAX = 16
 // ---- changes
 
 /**
- * Begins a change and returns the index of its first entry. The change is permanent once that entry is committed. If
- * the change is joint, the leader then leaves the joint membership.
+ * Begins a membership change and returns the index of its first entry, or why it is rejected. The change is permanent
+ * once that entry is committed. If the voters change, the leader later appends a second entry that drops the old
+ * voters.
  */
 export function changeMembership(state: RaftState, change: MembershipChange): LogIndex | ChangeRejection {
   if (state.role !== 'leader') return 'notLeader'
@@ -115,7 +116,8 @@ function withPromoted(state: RaftState, current: Membership, id: NodeId): Member
 }
 
 /**
- * A slow voter could delay every commit that needs it, so a learner catches up before it counts (dissertation §4.2.1).
+ * Whether a learner's log is close enough to the leader's for it to become a voter. A lagging voter could delay every
+ * commit that needs it (dissertation §4.2.1).
  */
 function isCaughtUp(state: RaftState, member: Member): boolean {
   const progress = state.progressOf(member)
@@ -123,7 +125,10 @@ function isCaughtUp(state: RaftState, member: Member): boolean {
   return progress.matchIndex >= state.log.commitIndex - PROMOTION_LAG_ENTRIES_MAX
 }
 
-/** Whether a majority of these voters could commit the next entries. If not, the change could not even be reverted. */
+/**
+ * Whether a majority of the proposed voters is up and replicating. If not, the cluster could commit nothing after the
+ * membership change, not even its reversal.
+ */
 function isViable(state: RaftState, voters: readonly Member[]): boolean {
   const following = voters.filter((voter) => {
     const progress = state.progressOf(voter)
@@ -146,7 +151,10 @@ function without(current: Membership, id: NodeId): Membership | ChangeRejection 
   return { ...current, voters, votersOutgoing: isVoterGone ? current.voters : [], learners }
 }
 
-/** Called after a commit: leaves a joint membership that is committed, whichever leader began the change. */
+/**
+ * Completes a change of voters, whichever leader began it: once the membership with both old and new voters is
+ * committed, appends one with only the new voters. Called after a commit.
+ */
 export function leaveJoint(state: RaftState): void {
   const current = membershipOf(state)
   if (current.votersOutgoing.length > 0 && isSettled(state)) appendMembership(state, { ...current, votersOutgoing: [] })
@@ -171,8 +179,8 @@ function membershipOf({ membership }: RaftState): Membership {
 // ---- members that get the log, and voters
 
 /**
- * Makes `progress` and `electorate` match the current membership. Called right after the membership has changed. On a
- * leader, the membership never reverts to an earlier one.
+ * Updates the leader's replication state for each peer, and the voters that form its quorums, right after the
+ * membership has changed. On a leader, the membership never reverts to an earlier one.
  */
 export function syncProgress(state: RaftState): void {
   const membership = membershipOf(state)
@@ -230,7 +238,7 @@ export function dropRemovedPeers(state: RaftState): void {
   state.progress = state.progress.filter((progress) => !isOver(progress))
 }
 
-/** The tick at which `dropRemovedPeers` has work to do. */
+/** The next tick at which the leader stops sending the log to a removed member; Infinity if none is due. */
 export function nextDropTick(state: RaftState): number {
   let first = Number.POSITIVE_INFINITY
   for (const { dropTick } of state.progress) first = Math.min(first, dropTick)

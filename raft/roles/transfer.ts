@@ -13,9 +13,9 @@ import type { RaftState } from '../state/state.ts'
 import { isReplicating } from './membership-change.ts'
 
 /**
- * Begins a transfer to `to`, or to the voter whose log is the most complete. Returns false if there is no suitable
- * target, or if a transfer to another node is in progress. Learners, and peers that are in doubt, inactive or far
- * behind, are not suitable.
+ * Begins a leadership transfer to `to`, or to the voter whose log is the most complete. Returns false if there is no
+ * suitable target, or if a transfer to another node is in progress. Learners are not suitable, nor are peers that may
+ * have lost data, are inactive, or whose log is not known to match the leader's.
  */
 export function beginTransfer(state: RaftState, to?: NodeId): boolean {
   if (state.role !== 'leader') return false
@@ -30,13 +30,16 @@ export function beginTransfer(state: RaftState, to?: NodeId): boolean {
   return true
 }
 
-/** Whether the peer can win the election. During a joint change it must be one of the new voters. */
+/** Whether the peer can take over leadership: it is replicating, and is a voter (in a joint change, a new one). */
 function isSuitable(state: RaftState, progress: Progress): boolean {
   const isVoter = state.membership !== undefined && isAmong(state.membership.voters, progress.member)
   return isVoter && isReplicating(state, progress)
 }
 
-/** Sends TimeoutNow once the target holds the whole log. Called for each response of the target. */
+/**
+ * Tells the target of a leadership transfer to campaign (TimeoutNow) once it holds the whole log. Called for the
+ * responses of peers, and repeats the message at most once per heartbeat interval.
+ */
 export function advanceTransfer(state: RaftState): void {
   const { transfer, log, ticks } = state
   if (transfer === undefined || ticks - transfer.sentTick < state.tuning.heartbeatTicks) return

@@ -5,7 +5,9 @@
  * Ticks and randomness are passed in.
  */
 
-/** After a short timeout a member retries quickly this many times. Then it uses the ordinary timeout. */
+/**
+ * How many campaigns use short timeouts after the leader died or a peer reconnected. Later ones use the ordinary one.
+ */
 const FAST_RETRIES_MAX = 3
 
 interface TickRange {
@@ -13,15 +15,18 @@ interface TickRange {
   readonly count: number
 }
 
-/** The first fast campaign begins after 1 to 5 ticks. */
+/** The delay of the first campaign after the leader died, or after a peer reconnected while there is no leader. */
 const FAST_START: TickRange = { min: 1, count: 5 }
 
-/** Retries begin after 5 to 14 ticks: the vote was split, or the others did not know yet that the leader is dead. */
+/**
+ * The delay before a fast campaign is repeated, because the vote was split or the others did not know yet that the
+ * leader is dead.
+ */
 const FAST_RETRY: TickRange = { min: 5, count: 10 }
 
 /**
- * After a short timeout, a candidate waits 15 to 29 ticks for its votes. A vote needs a sync on two disks, which are
- * slow right after a power failure. A candidate that gives up earlier discards votes that are in flight.
+ * How long a candidate waits for its votes in a fast campaign, as after the leader's death. A vote needs a sync on two
+ * disks, which are slow right after a power failure. A candidate that gives up earlier discards votes in flight.
  */
 const FAST_VOTE: TickRange = { min: 15, count: 15 }
 
@@ -30,7 +35,7 @@ export class ElectionTimer {
   elapsedTicks = 0
   #timeoutTicks: number
   #fastRetries = 0
-  /** True while the running campaign began after a short timeout. */
+  /** Whether the current campaign uses short timeouts, because the leader died or a peer reconnected. */
   #isFast = false
   readonly #ordinary: TickRange
   readonly #random: () => number
@@ -78,12 +83,12 @@ export class ElectionTimer {
     this.#start(FAST_RETRY)
   }
 
-  /** The pre-vote is won, and the vote begins. */
+  /** Called when the pre-vote is won. A fast campaign gets a new, longer timeout, since real votes need disk syncs. */
   beginVote(): void {
     if (this.#isFast) this.#start(FAST_VOTE)
   }
 
-  /** The vote is lost. After a short timeout the next campaign begins soon. */
+  /** Called when the election is lost. A fast campaign is repeated soon; an ordinary one waits for its timeout. */
   loseVote(): void {
     if (this.#isFast) this.#start(FAST_RETRY)
   }

@@ -11,9 +11,12 @@ import { decode, encode } from '../../../wire/values/msgpack.ts'
 import type { Mesh } from '../../peers/mesh.ts'
 import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
 
-/** If a node does not reply within this time, later calls do not wait for it until it has replied again. */
+/**
+ * How long a broadcast or a count of listeners waits for the replies of other nodes, milliseconds. After a node has
+ * missed this deadline, nothing waits for it until it has replied again.
+ */
 const REPLY_MS = 1_000
-/** The maximum number of channels or patterns that one node lists in a reply. */
+/** The most channels or patterns that a node lists when it is asked for its numbers of listeners. */
 const NAMES_MAX = 10_000
 
 type Broadcast = readonly [channel: string, isShard: boolean, message: Uint8Array]
@@ -78,7 +81,7 @@ export class Broadcasts {
     return this.#listeners.add(listener, this.#options.clock.now())
   }
 
-  /** Resolves with the number of listeners at the nodes that have replied in time. */
+  /** Broadcasts a message. Resolves with the number of its listeners at the nodes that have replied in time. */
   send(channel: string, isShard: boolean, message: Uint8Array): Promise<number> {
     if (this.#batch.length === 0) queueFlush(() => this.#flush())
     return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], resolve }))
@@ -137,8 +140,8 @@ export class Broadcasts {
   }
 
   /**
-   * Sends a question to all nodes, and resolves with this node's answer and the answers of the others. Only a probe
-   * also waits for the nodes in `#silent`.
+   * Sends a batch of broadcasts or a query for listener counts to all nodes, and resolves with their answers, this
+   * node's included. Nodes that missed an earlier deadline are awaited only by a probe, which is an empty batch.
    */
   #ask(question: Question, isProbe = false): Promise<unknown[]> {
     const { clock, mesh } = this.#options

@@ -94,7 +94,7 @@ export class ClientBroadcasts {
   #tell(notice: BroadcastNotice): void {
     if (this.#notices.push(notice) === 1) queueFlush(() => this.#flush())
     this.#noticeBytes += broadcastRowBytes(notice)
-    // Large batches are flushed at once, so that the congestion check for the next message counts their bytes.
+    // Send a large batch of notices at once, so that the check for a slow client counts its bytes for the next message.
     if (this.#noticeBytes > limits.frameBytesTarget) this.#flush()
   }
 

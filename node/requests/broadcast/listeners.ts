@@ -1,4 +1,4 @@
-/** The listeners of this node, by their channels and patterns. */
+/** The broadcast listeners of this node's clients, indexed by channel and pattern, with limits for each user. */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 
@@ -9,7 +9,7 @@ export interface BroadcastListener {
   readonly kind: ListenerKind
   /** The name of the channel, or for a pattern, a string that identifies the pattern. */
   readonly name: string
-  /** Empty for a client that has not logged in as a user. */
+  /** The user whose share of the listener limits is charged. Empty for a client that has not logged in as a user. */
   readonly user: string
   /** Tests whether a channel matches. Present only if the listener is for a pattern. */
   readonly matches?: ((channel: string) => boolean) | undefined
@@ -22,7 +22,7 @@ export interface BroadcastListener {
   missed(count: number): void
 }
 
-/** The listeners and patterns of one user, for the limits. */
+/** How many broadcast listeners and patterns one user has at this node, so that no user can take all capacity. */
 interface Usage {
   listeners: number
   /** The number of the user's listeners for each pattern. */
@@ -32,7 +32,9 @@ interface Usage {
 const CACHED_CHANNELS_MAX = 1_024
 
 export class Listeners {
-  /** When each listener began. */
+  /**
+   * The time at which each listener was added. A listener is not told about missed broadcasts from before that time.
+   */
   readonly #since = new Map<BroadcastListener, number>()
   readonly #byName: Record<ListenerKind, Map<string, Set<BroadcastListener>>> = {
     channel: new Map(),
@@ -86,7 +88,9 @@ export class Listeners {
     else usage.patterns.set(name, count)
   }
 
-  /** Returns the number of listeners that have got the message. */
+  /**
+   * Delivers a broadcast to this node's listeners. Returns how many may read it, including those too slow to get it.
+   */
   deliver(channel: string, isShard: boolean, message: Uint8Array): number {
     const exact = this.#byName[isShard ? 'shard' : 'channel'].get(channel) ?? []
     let count = 0
@@ -111,7 +115,7 @@ export class Listeners {
     return found
   }
 
-  /** Reports missed messages to the listeners that already existed at `atMs`. */
+  /** Tells the listeners that `count` broadcasts were lost in transit, unless they were added after `atMs`. */
   missed(count: number, atMs: number): void {
     for (const [listener, sinceMs] of [...this.#since]) {
       if (sinceMs > atMs) continue

@@ -1,6 +1,7 @@
 /**
- * The file port: the few operations of a file system that storage needs. Behind it the simulator runs the same code on
- * files with crashes, torn writes and corruption. What is written where is decided in wal.ts.
+ * The interface to the file system, with the few operations that storage needs. The simulator implements it with files
+ * that suffer crashes, torn writes and corruption, and so tests the same storage code. wal.ts decides what is written
+ * where.
  */
 
 export interface File {
@@ -23,7 +24,7 @@ export interface Files {
   open(path: string, options?: { readonly create?: boolean }): Promise<File>
   /** The names in a directory, sorted. Rejects when there is no such directory. */
   list(directory: string): Promise<string[]>
-  /** Does nothing if the directory is already there. */
+  /** Creates the directory, or does nothing if it exists. */
   makeDirectory(path: string): Promise<void>
   rename(from: string, to: string): Promise<void>
   remove(path: string): Promise<void>

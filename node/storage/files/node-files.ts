@@ -1,5 +1,5 @@
 /**
- * The file port on the real file system.
+ * Implements the `Files` interface on the real file system.
  *
  * Descriptors are opened with O_DSYNC: a write returns when its data are on the disk, with all metadata that is needed
  * to find them again. So one trip through the thread pool replaces the two of write and fdatasync
@@ -100,7 +100,7 @@ export const nodeFiles: Files = {
   },
 
   async makeDirectory(path) {
-    // Another node of the same service may have created a common parent meanwhile.
+    // An existing directory is no error: another node on this host may have just created a shared parent folder.
     await mkdir(path, { mode: 0o750 }).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error
     })

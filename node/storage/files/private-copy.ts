@@ -45,7 +45,7 @@ export async function makePrivateCopy(
       for (const name of await readdir(join(original, folder))) {
         const [from, to] = [resolve(original, folder, name), join(dataDir, folder, name)]
         if (folder !== 'store') await symlink(from, to)
-        // Closing any descriptor of the lock file would release the lock.
+        // Do not copy LevelDB's lock file: closing any descriptor of that file would release this process's lock.
         else if (name !== 'LOCK') await copyWritable(from, to)
       }
     }
@@ -56,7 +56,10 @@ export async function makePrivateCopy(
   return { dataDir, files: { ...nodeFiles, open: openCopyOnWrite }, close }
 }
 
-/** Takes the lock of the original's store, through an empty store whose lock file is a link to it. */
+/**
+ * Locks the original data directory, so that no node can start on it. To leave its LevelDB store unchanged, this opens
+ * an empty store whose lock file is a link to the original's.
+ */
 async function lockOriginal(
   original: string,
   directory: string,

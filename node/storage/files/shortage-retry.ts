@@ -8,7 +8,7 @@
 import type { Clock } from '../../../raft/index.ts'
 
 const RETRY_MS = 100
-/** How long operations are retried during startup and shutdown. */
+/** How long a file operation is retried during startup and shutdown, milliseconds. A serving node has no limit. */
 const SHORT_MS = 10_000
 
 const codes = ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']
@@ -35,14 +35,14 @@ export function isShortage(error: unknown): boolean {
 
 export interface ShortageRetryOptions {
   readonly clock: Clock
-  /** Called for each attempt that fails because of a shortage. */
+  /** Called for each attempt that fails because file descriptors or memory ran out. */
   readonly onShortage: (error: unknown) => void
 }
 
 export class ShortageRetry {
   readonly #options: ShortageRetryOptions
   #limitMs = SHORT_MS
-  /** The time at which `#limitMs` was set. Retries that began earlier count their time limit from here. */
+  /** When the node began to start or to stop. The time limit of a retry that began earlier counts from here. */
   #limitedMs: number
 
   constructor(options: ShortageRetryOptions) {
@@ -62,8 +62,8 @@ export class ShortageRetry {
   }
 
   /**
-   * Repeats the work until it succeeds, fails for another reason, or the limit has passed. `isRetry`: a shortage has
-   * made it fail before.
+   * Repeats `work` while it fails for lack of file descriptors or memory. During startup and shutdown it gives up after
+   * `SHORT_MS`. `isRetry` is false for the first attempt.
    */
   async run<T>(work: (isRetry: boolean) => Promise<T>): Promise<T> {
     const { clock } = this.#options

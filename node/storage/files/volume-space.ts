@@ -8,9 +8,11 @@ import { execFile } from 'node:child_process'
 import { statfs } from 'node:fs/promises'
 import { promisify } from 'node:util'
 
-/** `type` of every FUSE mount, virtiofs included. */
+/** The file system type that `statfs` reports for every FUSE mount, virtiofs included. */
 const FUSE = 0x65735546
-/** A `bsize` up to this is the real size of a block: no file system recommends transfers of one page. */
+/**
+ * If `statfs` reports a `bsize` up to this, it is taken as the real block size. A larger one may be a transfer size.
+ */
 const PAGE_BYTES = 4096
 const STAT_TIMEOUT_MS = 5_000
 
@@ -48,7 +50,10 @@ export async function blockBytes(
   return Number.isSafeInteger(reported) && reported > 0 ? reported : bsize
 }
 
-/** GNU coreutils and BusyBox have this command. macOS does not need it: there `statfs` is sufficient. */
+/**
+ * Reads the file system's block size (`frsize`) with the `stat` command of GNU coreutils or BusyBox. macOS does not
+ * need this, because `statfs` is sufficient there.
+ */
 async function runStat(path: string): Promise<number> {
   if (process.platform !== 'linux') throw new Error('only Linux has both sizes')
   const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S', '--', path], { timeout: STAT_TIMEOUT_MS })

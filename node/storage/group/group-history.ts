@@ -78,7 +78,7 @@ export class GroupHistory {
     if (before !== undefined) this.onHole(before)
   }
 
-  /** Records of this group may be missing before the next one. */
+  /** Notes that recovery has passed removed or damaged records, some of which may have belonged to this Raft group. */
   onHole(hole: Hole): void {
     if (this.#hole !== 'damaged') this.#hole = hole
     if (hole === 'removed') return
@@ -86,7 +86,7 @@ export class GroupHistory {
     this.#isHardStateKnown = false
   }
 
-  /** Processes the next record of this group. Returns a description of what is wrong with the record, or undefined. */
+  /** Replays the group's next record during recovery. Returns how it contradicts earlier records, or undefined. */
   accept({ header, offset, body }: PlacedRecord, segment: number): string | undefined {
     const { type, index, term } = header
     if (header.isRetained) {
@@ -259,7 +259,7 @@ export class GroupHistory {
     // commit index reaches this entry, the entry is committed.
     this.#settle(this.#hardState.commit)
     if (type === EntryType.membership) {
-      // A copy, because the body is a view of the whole segment.
+      // Copy the membership's bytes, because `body` is a view of the buffer that holds the whole segment.
       this.#newestMembership = { index, term, type, data: Uint8Array.from(body) }
       this.#memberships.push(this.#newestMembership)
     }
@@ -281,8 +281,8 @@ export class GroupHistory {
   }
 
   /**
-   * Whether `index` is at or after the entry that precedes the newest chain. If so, a record that refers to this entry
-   * must match the chain, whereas older entries may simply be missing.
+   * Whether `index` is at or after the entry that precedes the newest unbroken sequence of recovered entries. If so, a
+   * record that refers to this entry must match that sequence, whereas older entries may simply be missing.
    */
   #reachesBackTo(index: LogIndex): boolean {
     return index >= (this.#chains.at(-1) as Chain).index.firstIndex - 1

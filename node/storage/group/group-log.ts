@@ -34,7 +34,7 @@ import { CHUNK_ROWS } from './retained-chunk.ts'
 /** The most entries that one call of `read` returns, limited because they are all decoded in one event-loop turn. */
 const READ_ENTRIES_MAX = 4_096
 
-/** `#tail` is trimmed once this many of its entries have reached the disk, or when all of them have. */
+/** Synced entries are removed from the in-memory list of new entries once this many, or all of them, are synced. */
 const TAIL_SLACK = 1024
 
 /** How many entry indexes `missing` looks up in one turn of the event loop, which takes about a millisecond. */
@@ -42,18 +42,17 @@ const ROWS_PER_TURN = 8 * 1024
 /** How many entries have their unneeded messages removed in one step. Each entry takes some microseconds. */
 const CUTS_PER_STEP = 64
 
-/** The part of the shared log that a group uses. */
+/** The operations of the node's write-ahead log, which all Raft groups share, that one group's log uses. */
 export interface SharedLog {
   readonly reader: LogReader
   readonly entryBytesMax: number
   /** The segment in use. The next batch is written to this segment or to a later one. */
   readonly segment: number
   submit(append: PendingAppend): void
-  /** Why the log cannot be used any more. */
+  /** The error that ended the write-ahead log, with which later calls reject. Undefined while the log is usable. */
   readonly failure: Error | undefined
   /** The log is being closed, or has failed. */
   readonly isEnding: boolean
-  /** Resolves in a later turn of the event loop. */
   turn(): Promise<void>
   /** Calls `step` until it returns false or the log is ending. Yields to the event loop every few milliseconds. */
   repeat(step: () => boolean): Promise<void>
@@ -62,22 +61,22 @@ export interface SharedLog {
 type Base = Parameters<LogStorage['reset']>[0]
 
 export class GroupLog implements LogStorage, PlacementSink {
-  /** Called when an entry at or below the checkpoint turns out to be damaged. The entry is not held any more. */
+  /** Called when an entry at or below the checkpoint turns out to be damaged, and this node has no intact copy left. */
   onDamaged: ((index: LogIndex) => void) | undefined
-  /** The entries that are on disk. */
+  /** The locations of this group's entries on disk: those in the Raft log, and older ones that messages refer to. */
   readonly held: HeldEntries
   readonly #shared: SharedLog
   readonly #state: GroupState
   #recovered: RecoveredLog
   #hardState: HardState
   readonly #tail: Entry[] = []
-  /** Entries at the front of `#tail` that are on disk by now. */
+  /** How many entries at the front of the in-memory list `#tail` are already synced, and only wait to be trimmed. */
   #tailDone = 0
   /** Entries at or below this index are committed and covered by a checkpoint, so other nodes have them too. */
   #checkpoint: LogIndex
   /** The number of appends in progress that truncate or reset the log, and so invalidate records on disk. */
   #voiding = 0
-  /** The greatest commit index that is in the log, or is being written to it. */
+  /** The highest index known to be committed from the commit indexes that are stored in the log or being written. */
   #settled: LogIndex
 
   constructor(shared: SharedLog, history: GroupHistory, state: GroupState, checkpoint: LogIndex) {
@@ -120,7 +119,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Empties the log, which then continues after `base`. Committed entries stay held, outside the log, until a
+   * Empties the log, which then continues after `base`. Committed entries stay readable as message bodies until a
    * compaction finds that they are not needed.
    */
   reset(base: Base): Promise<void> {
@@ -179,8 +178,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   // ---- held entries: those of the log, and retained ones
 
   /**
-   * Writes committed entries that messages refer to and that the log does not hold. Resolves when they are synced; from
-   * then on they are held.
+   * Stores committed entries outside the Raft log, because messages refer to them. Resolves when they are synced and
+   * readable.
    */
   retain(entries: readonly Entry[]): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
@@ -220,8 +219,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Reads held entries from `from` on, in the order of their indexes, and skips indexes that are not held. Returns at
-   * least one entry, if there is any, and stops before `bytesMax` of data is passed.
+   * Reads the stored entries from `from` on in index order, whether in the Raft log or retained, and skips missing
+   * indexes. Returns at least one entry, if there is any, and stops before `bytesMax` of data is passed.
    */
   async readHeld(from: LogIndex, bytesMax: number): Promise<Entry[]> {
     for (let next = from; ; ) {
@@ -247,8 +246,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Persists the commit index that the checkpoint implies. When a log has gaps, recovery trusts only the log itself,
-   * and that checkpoint may be replaced by another one.
+   * Writes a commit index to the log that covers the checkpoint's entries. If the log has gaps, recovery keeps only the
+   * entries that the log itself shows to be committed, and by then another checkpoint may have replaced this one.
    */
   async persistCommit(): Promise<void> {
     const commit = Math.max(this.#settled, this.#checkpoint)
@@ -256,8 +255,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Forgets the log below `firstIndex` (at most up to the end of what is synced), and all held entries below it that
-   * are not needed.
+   * Drops the entries below `firstIndex` from the Raft log, but none that is not synced yet. Of all entries below that
+   * index, only those that `need` selects stay readable.
    */
   async compact(firstIndex: LogIndex, checkpoint: LogIndex, need: Need): Promise<void> {
     this.#checkpoint = Math.max(this.#checkpoint, checkpoint)
@@ -291,7 +290,9 @@ export class GroupLog implements LogStorage, PlacementSink {
     })
   }
 
-  /** Reads these retained entries, as far as they are intact. */
+  /**
+   * Reads these entries, which are kept outside the Raft log for their messages. Leaves out missing and damaged ones.
+   */
   readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
@@ -360,9 +361,9 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * A hard state is written before its entries: in the same batch or, when a batch is full, in the one before. If the
-   * entries replace others, the commit index must not cover them yet: a crash between the two writes would mark the old
-   * entries as committed. The next write brings the rest of the commit index.
+   * Lowers the commit index of a hard state whose append replaces entries, so that it does not cover them. The hard
+   * state is written first, perhaps in an earlier batch, and a crash in between would mark the old entries as
+   * committed. The next write stores the full commit index.
    */
   #limitCommit(hardState: HardState | undefined, first: Entry | undefined): HardState | undefined {
     if (hardState === undefined || first === undefined || first.index > this.#lastIndex) return hardState
@@ -434,7 +435,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     return young
   }
 
-  /** Whether an entry that could not be read at its location is held at another one. */
+  /** Whether an entry that a read found damaged has an intact copy elsewhere on disk, so that the read is repeated. */
   #isStoredElsewhere({ indexes }: PlacementBuilder, read: readonly Entry[]): boolean {
     if (read.length === indexes.length) return false
     const found = new Set(read.map(({ index }) => index))

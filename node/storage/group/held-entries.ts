@@ -1,5 +1,6 @@
 /**
- * The entries of one group that are on disk: those of its log, and the retained ones.
+ * The entries of one group that are on disk: those of its Raft log, and the retained ones, which have left the log but
+ * which messages still refer to.
  *
  * This file does no I/O, and does not track entries that are not on disk yet.
  */
@@ -14,13 +15,12 @@ import type { RetainedTable } from './retained-table.ts'
 export interface LiveEntries {
   has(index: LogIndex): boolean
   readonly size: number
-  /** Iterates over the indexes in ascending order. */
   [Symbol.iterator](): Iterator<LogIndex>
 }
 
 /** Cuts messages that are no longer needed out of retained entries. Entries of the log itself are never cut. */
 export interface EntryCutter {
-  /** How many messages of the entry are needed. Undefined: the whole entry. */
+  /** Returns how many messages of the entry are still needed, or undefined if the entry must stay whole. */
   needed(index: LogIndex): number | undefined
   /** Returns the entry with the needed messages, or the same entry if nothing can be cut. */
   cut(entry: Entry): Entry
@@ -43,8 +43,8 @@ export interface Need {
 }
 
 /**
- * An entry may be stored in two locations, in the log and as a retained entry. One of the two copies may be damaged and
- * the other intact.
+ * Tracks where a Raft group's entries are on disk, and which are damaged. An entry may be stored twice, in the log and
+ * as a retained entry. One of the two copies may be damaged and the other intact.
  */
 export class HeldEntries {
   /** The locations on disk of the entries that are part of the Raft log. */
@@ -86,8 +86,8 @@ export class HeldEntries {
   }
 
   /**
-   * Marks the record at this location as unreadable. A copy that was repaired since is stored elsewhere. Returns
-   * whether the damage is new.
+   * Marks the entry's copy at this location as damaged. Returns false if it was marked already, or if the entry has
+   * moved since it was read, for example by a repair.
    */
   markDamaged(index: LogIndex, location: RecordLocation): boolean {
     const retained = this.#retained.locationOf(index)
@@ -127,9 +127,9 @@ export class HeldEntries {
   }
 
   /**
-   * Forgets the log below `firstIndex`, and all held entries below it that are not needed. Readers see this at once;
-   * `compactSome` then cleans the tables up. `lastIndex`: the end of the log, entries that are not on disk yet
-   * included.
+   * Drops the entries below `firstIndex` from the Raft log, and keeps only the needed ones as retained entries. Readers
+   * see this at once; `compactSome` frees the memory later. `lastIndex` is the end of the log, including entries that
+   * are not on disk yet.
    */
   compact(firstIndex: LogIndex, lastIndex: LogIndex, { live, keepFrom }: Need): void {
     const first = this.index.firstIndex
@@ -164,8 +164,8 @@ export class HeldEntries {
   }
 
   /**
-   * Adds the locations of the held entries from `from` on: at least one, if there is any, stopping before `bytesMax` of
-   * data is passed, and after the index `last`. Returns the bytes of data.
+   * Adds to `placement` the disk locations of the intact entries from `from` to `last`, in the log or retained. Stops
+   * before `bytesMax` of data is passed, but adds at least one entry if there is any. Returns the bytes of data.
    */
   collect(from: LogIndex, bytesMax: number, placement: PlacementBuilder, last = Number.POSITIVE_INFINITY): number {
     let bytes = 0
@@ -199,7 +199,7 @@ export class HeldEntries {
     return bytes
   }
 
-  /** Adds the bytes that this group needs in each segment. */
+  /** Adds the bytes of this group's needed records in each segment to `use`, from which a compaction picks segments. */
   addUse(use: Map<number, SegmentUse>): void {
     const useOf = (sequence: number): SegmentUse => {
       const known = use.get(sequence)

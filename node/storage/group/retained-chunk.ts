@@ -1,6 +1,7 @@
 /**
- * A few thousand retained entries next to each other: sorted columns of typed arrays, 20 bytes an entry. A chunk is so
- * small that a row can be inserted by moving the others, several times in one turn of the event loop.
+ * The disk locations of a few thousand retained entries (entries that have left the Raft log but are still needed).
+ * Each entry is a row of 20 bytes in parallel typed arrays, sorted by log index. A chunk is so small that a row can be
+ * inserted by moving the others, several times in one turn of the event loop.
  *
  * A whole page of the log becomes a chunk as it is. It needs no column of indexes, since these are consecutive, and its
  * memory is neither copied nor touched. With the first change to its rows the chunk gets columns of its own.
@@ -92,14 +93,13 @@ export class RetainedChunk {
     }
   }
 
-  /** Updates the location of the entry in this row. */
   move(row: number, { sequence, offset, bodyBytes }: RetainedLocation): void {
     this.sequences[row] = sequence
     this.offsets[row] = offset
     this.bodyBytes[row] = bodyBytes
   }
 
-  /** Inserts a row. The chunk must have capacity. */
+  /** Inserts an entry's index and disk location at `row`, and shifts the later rows. The chunk must not be full. */
   insert(row: number, index: LogIndex, location: RetainedLocation): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
@@ -112,7 +112,7 @@ export class RetainedChunk {
     this.move(row, location)
   }
 
-  /** Appends entries of the log. The chunk must have capacity. */
+  /** Appends the disk locations of `count` log entries, beginning with index `from`. They must fit into the chunk. */
   appendFromLog(log: LogIndexTable, from: LogIndex, count: number): void {
     const indexes = this.#own(this.count + count)
     for (let i = 0; i < count; i++) indexes[this.count + i] = from + i
@@ -120,7 +120,9 @@ export class RetainedChunk {
     this.count += count
   }
 
-  /** Appends rows of another chunk, `to` exclusive. The chunk must have capacity. */
+  /**
+   * Appends the entry locations in another chunk's rows from `row` to `to` (exclusive). They must fit into this one.
+   */
   appendRows(from: RetainedChunk, row: number, to: number): void {
     const indexes = this.#own(this.count + to - row)
     from.#copyIndexes(row, to, indexes, this.count)
@@ -130,7 +132,7 @@ export class RetainedChunk {
     this.count += to - row
   }
 
-  /** Removes the rows from `row` on, and returns them as a new chunk. */
+  /** Splits this chunk of entry locations: removes the rows from `row` on, and returns them as a new chunk. */
   splitOff(row: number): RetainedChunk {
     const rest = new RetainedChunk()
     rest.appendRows(this, row, this.count)

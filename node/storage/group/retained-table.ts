@@ -26,14 +26,14 @@ export class RetainedTable {
   /** The bytes that retained entries take in each segment, including dropped entries that are not purged yet. */
   readonly use = new SegmentBytes()
   #chunks: RetainedChunk[] = []
-  /** The chunk that was looked up last. The next lookup is mostly in the same one. */
+  /** The number of the chunk that the last lookup found. It is tried first, which mostly saves the binary search. */
   #recent = 0
   /**
    * Selects the entries that a compaction has dropped, while they are being purged from the chunks. The purge has
    * reached the log index `from`.
    */
   #drop: (Drop & { from: LogIndex }) | undefined
-  /** The entries that were added or moved since the last call of `drop`, which therefore does not apply to them. */
+  /** The entries that were added or moved after a compaction chose what to drop. Its purge must not remove them. */
   readonly #spared = new Set<LogIndex>()
 
   has(index: LogIndex): boolean {
@@ -97,7 +97,8 @@ export class RetainedTable {
   }
 
   /**
-   * Purges dropped rows from their chunks. Scans `rowsMax` rows, or a few more. Returns whether there is more to do.
+   * Frees the memory of entries that a compaction has dropped. Scans about `rowsMax` entries, and returns whether there
+   * is more to do.
    */
   purge(rowsMax: number): boolean {
     const drop = this.#drop
@@ -119,7 +120,7 @@ export class RetainedTable {
     return true
   }
 
-  /** Calls `visit` for each row with an index of at least `from`, in ascending order, until `visit` returns false. */
+  /** Visits the retained entries from index `from` on, in ascending order, until `visit` returns false. */
   scan(from: LogIndex, visit: VisitRetained): void {
     for (let number = this.#chunkFrom(from); number < this.#chunks.length; number++) {
       const chunk = this.#chunks[number] as RetainedChunk
@@ -150,8 +151,8 @@ export class RetainedTable {
   }
 
   /**
-   * Merges a chunk that has become small into the one before it. So any two neighbours have more rows than fit into one
-   * chunk.
+   * Removes an empty chunk of the table, or merges a chunk into the previous one if both fit into one. So a purge does
+   * not leave many small chunks.
    */
   #mergeIntoPrevious(number: number): void {
     const chunk = this.#chunks[number] as RetainedChunk
@@ -192,7 +193,7 @@ export class RetainedTable {
     return this.#recent
   }
 
-  /** Number of the first chunk that has a row at or above the index. */
+  /** Returns the number of the table's first chunk that has an entry at or above this log index. */
   #chunkFrom(index: LogIndex): number {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]

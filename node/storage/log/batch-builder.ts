@@ -14,7 +14,7 @@ import type { PendingAppend } from './pending-append.ts'
 import { encodeRecordHeader, RECORD_HEADER_BYTES, type RecordHeader } from './record.ts'
 import { placeSeed } from './segment.ts'
 
-/** Bodies up to this size are copied after their headers. */
+/** A record body up to this size is copied into the batch's buffer. A larger one is passed to `writev` as it is. */
 const COPIED_BODY_BYTES_MAX = 4096
 /**
  * The most bodies in one batch that are written without a copy. Each needs two buffers, one for itself and one for the
@@ -74,7 +74,7 @@ export function withOpening(batch: Batch, states: readonly GroupState[]): Batch 
   }
 }
 
-/** An append of one record, without a completion callback. */
+/** Wraps a metadata record, such as a group's state, as an append without entries for which nobody waits. */
 function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
   return {
     state,
@@ -130,7 +130,7 @@ export class BatchBuilder {
     this.#waiting.push(append)
   }
 
-  /** Removes and returns the appends that batches have not taken completely. */
+  /** Empties the queue of waiting appends, and returns them, including one that is only partly in a batch. */
   clear(): PendingAppend[] {
     this.#taken = 0
     return this.#waiting.splice(0)

@@ -17,7 +17,7 @@ import { placeSeed } from './segment.ts'
 import { readUint64, writeUint64 } from './uint64.ts'
 
 export const BATCH_HEADER_BYTES = 40
-/** The bytes "mqba". */
+/** The magic number in every batch header: the bytes "mqba". */
 const MAGIC = 0x61_62_71_6d
 
 export interface BatchHeader {
@@ -70,11 +70,11 @@ export interface DecodedRecords {
   readonly records: readonly PlacedRecord[]
   /** The offset of the first damaged record header, or undefined if every header is intact. */
   readonly brokenAt: number | undefined
-  /** Every byte of every record is as it was written. */
+  /** Whether all records of the batch are present and pass their checksums. */
   readonly isIntact: boolean
 }
 
-/** The records of a batch whose header was intact. */
+/** Decodes the records of the batch at offset `at`, whose header is intact, and verifies their checksums. */
 export function decodeRecords(segment: Buffer, at: number, batch: BatchHeader, seed: number): DecodedRecords {
   const records: PlacedRecord[] = []
   let offset = at + BATCH_HEADER_BYTES

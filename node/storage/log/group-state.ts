@@ -16,7 +16,7 @@ import { readUint64, writeUint64 } from './uint64.ts'
 const VOTE_AT = 16
 const noVote = Buffer.alloc(0)
 
-/** A record that is not an entry. */
+/** A metadata record of the write-ahead log, such as a Raft hard state, as opposed to a log entry. */
 export interface PlainRecord {
   readonly type: RecordType
   readonly term: number
@@ -48,7 +48,7 @@ export class GroupState {
     return RECORD_HEADER_BYTES + VOTE_AT + this.#vote.length
   }
 
-  /** Applies a record of the group that was written to the log. */
+  /** Updates the group's tracked hard state or log end from a metadata record that was just written. */
   applyRecord({ type, term, index, body }: PlainRecord): void {
     this.isWritten = true
     if (type === RecordType.hardState) {

@@ -1,6 +1,6 @@
 /**
- * Writes a marker when a log has been idle for some time after its last batch. The marker proves to recovery that this
- * batch was synced.
+ * Writes a marker (an empty batch) when the log has been idle for some time. The marker proves to recovery that the
+ * batch before it was synced.
  *
  * There is one timer at a time. While the log is busy the timer is not cancelled: when it fires, it is set anew.
  */
@@ -10,13 +10,13 @@ export class IdleMarker {
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #afterMs: number
   readonly #write: () => boolean
-  /** Whether a marker is needed, because nothing was written after the last batch that would prove it was synced. */
+  /** Whether an empty batch (a marker) must still be written, to prove to recovery that the last batch was synced. */
   #isDue = false
-  /** A batch was written since the timer was set. */
+  /** Whether the log was written to since the idle timer was set. If so, the timer is set again when it fires. */
   #isBusy = false
   #cancelTimer: (() => void) | undefined
 
-  /** `write` writes a marker, or returns false when the log is not idle. */
+  /** `write` writes an empty batch as proof that the last one was synced, or returns false if the log is not idle. */
   constructor(clock: Pick<Clock, 'setTimer'>, afterMs: number, write: () => boolean) {
     this.#clock = clock
     this.#afterMs = afterMs
@@ -27,14 +27,14 @@ export class IdleMarker {
     return this.#isDue
   }
 
-  /** Called when a batch is on disk. */
+  /** Called when a batch of records is synced. Schedules the empty batch that proves this if the log stays idle. */
   written(): void {
     this.#isDue = true
     this.#isBusy = true
     if (this.#cancelTimer === undefined) this.#setTimer()
   }
 
-  /** Called when a marker is on disk. */
+  /** Called when the empty batch that proves the last sync is on disk, so that no further one is needed. */
   marked(): void {
     this.#isDue = false
     this.#isBusy = true

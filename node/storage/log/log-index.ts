@@ -9,7 +9,7 @@ import type { LogIndex } from '../../../raft/index.ts'
 import { invariant } from '../../../raft/index.ts'
 import { SegmentBytes } from './segment-bytes.ts'
 
-/** 2^32 segments are as many as the columns can address. With segments of the usual size that is 128 PiB of log. */
+/** The highest segment number that the index's 32-bit arrays can store. With the usual segment size that is 128 PiB. */
 export const SEQUENCES_MAX = 0xffff_ffff
 
 /** The number of entries in one page of the in-memory index table. It is a power of two. */
@@ -83,7 +83,7 @@ export class LogIndexTable {
     this.#put(row, sequence, offset, bodyBytes)
   }
 
-  /** Updates the location of the entry. */
+  /** Records that the entry is now stored at another location on disk, as after a repair. */
   move(index: LogIndex, sequence: number, offset: number, bodyBytes: number): void {
     invariant(this.has(index), 'only an entry of the log is moved')
     this.#release(index, index + 1)
@@ -170,7 +170,9 @@ export class LogIndexTable {
     return PAGE_ENTRIES - (this.#rowOf(index) % PAGE_ENTRIES)
   }
 
-  /** Copies the locations of `count` consecutive entries into the columns of another table, from its row `to` on. */
+  /**
+   * Copies the disk locations of `count` entries from index `from` on into the arrays of `target`, starting at `to`.
+   */
   copy(from: LogIndex, count: number, target: IndexPage, to: number): void {
     this.#eachPage(from, from + count, (page, row, end, index) => {
       const at = to + index - from
@@ -220,7 +222,7 @@ export class LogIndexTable {
   }
 }
 
-/** Collects locations to be read. */
+/** Collects the disk locations of log entries, which `LogReader.read` then reads together. */
 export class PlacementBuilder implements Placement {
   readonly indexes: LogIndex[] = []
   readonly sequences: number[] = []

@@ -22,8 +22,8 @@ const GAP_BYTES_MAX = 64 * 1024
 /** Size of one disk read, unless a single record is larger. */
 const SPAN_BYTES_MAX = 4 * 1024 * 1024
 /**
- * Files that stay open for reading. Opening a file again costs little compared to a read, and some systems allow few
- * descriptors.
+ * The most segment files that stay open for reading. Opening a file again costs little compared to a read, and some
+ * systems allow few descriptors.
  */
 const OPEN_FILES_MAX = 8
 
@@ -113,7 +113,7 @@ export class LogReader {
     await this.#semaphore.idle()
     const open = [...this.#open.values()]
     this.#open.clear()
-    // If a file could not be opened, the read that needed it has already got the error.
+    // Ignore errors on close. If a file could not be opened, the read that needed it has already got that error.
     await Promise.allSettled(open.map(async ({ file }) => (await file).close()))
   }
 

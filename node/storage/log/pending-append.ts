@@ -1,4 +1,4 @@
-/** An append that waits for its batch. The groups make appends, and the log writes them. */
+/** An append that a Raft group has submitted to the write-ahead log, and that waits to be written in a batch. */
 import type { Entry, HardState, LogIndex, NodeId, Term } from '../../../raft/index.ts'
 import type { GroupState, PlainRecord } from './group-state.ts'
 import { RecordType } from './record.ts'
@@ -13,10 +13,10 @@ export interface PendingAppend {
   /** State of the group that appends. It is brought up to date when the append is synced. */
   readonly state: GroupState
   readonly sink: PlacementSink | undefined
-  /** A record that is written before the entries. */
+  /** The metadata record that is written before the entries, if any, such as a Raft hard state or a log reset. */
   readonly head: PlainRecord | undefined
   readonly entries: readonly Entry[]
-  /** The entries are retained entries, so they are not part of the log. */
+  /** Whether the entries are stored only for the messages in them (retained), and are not part of the Raft log. */
   readonly isRetained: boolean
   /** Term of the entry before the first one; 0 for retained entries. */
   readonly previousTerm: Term

@@ -25,16 +25,16 @@ import { readUint64, writeUint64 } from './uint64.ts'
 export const RECORD_HEADER_BYTES = 48
 
 /**
- * These numbers are on disk: never renumber. Entries keep their own numbers; retained entries have their own number
- * plus `RETAINED`.
+ * The type codes of log records. They are on disk: never renumber. A Raft entry has the code of its `EntryType`, plus
+ * `RETAINED` if it is stored outside the Raft log.
  */
 export const RecordType = {
   ...EntryType,
-  /** `term` and `index` are the hard state's term and commit index; the body is its vote. */
+  /** A record of Raft's hard state. Its `term` is the current term, its `index` the commit index, its body the vote. */
   hardState: 16,
   /** A group's hard state and the end of its log, so that recovery does not need older segments (group-state.ts). */
   groupState: 17,
-  /** The log is empty and continues after the entry (index, term). */
+  /** A record that resets the group's log: it is empty from here on, and continues after the entry (index, term). */
   base: 18,
   /**
    * Recovery reported damage in segment `term` at offset `index`, and continued. Later starts do not report it again.
@@ -57,7 +57,7 @@ const otherTypes: ReadonlySet<number> = new Set(Object.values(RecordType).filter
 export interface RecordHeader {
   readonly group: GroupId
   readonly type: RecordType
-  /** The record is a retained entry, and `type` is the type of that entry. */
+  /** Whether the record is an entry that is kept for its messages, outside the Raft log. `type` is the entry's type. */
   readonly isRetained: boolean
   readonly term: number
   readonly index: number

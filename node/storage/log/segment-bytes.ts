@@ -20,10 +20,10 @@ interface SegmentSize {
 
 export class SegmentBytes {
   readonly #segments = new Map<number, SegmentSize>()
-  /** The segment that was changed last. Records that follow each other are mostly stored in one segment. */
+  /** Caches the count that was changed last. That saves a lookup, since consecutive records mostly share a segment. */
   #recent: SegmentSize | undefined
 
-  /** Counts a record with a body of this size. */
+  /** Adds a record with a body of this size to the byte count of segment `sequence`. */
   add(sequence: number, bodyBytes: number): void {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }

@@ -15,7 +15,6 @@
 
 export interface SegmentInfo {
   readonly sequence: number
-  /** Size of the file. */
   readonly bytes: number
   /**
    * This segment may be removed only after all older segments from `guardsFrom` on, because it has records that
@@ -30,7 +29,7 @@ export interface SegmentInfo {
 }
 
 export class SegmentCatalog {
-  /** In ascending order. */
+  /** The log's segments by sequence number, in ascending order. */
   readonly #segments = new Map<number, SegmentInfo>()
   #damagedUpTo = 0
 

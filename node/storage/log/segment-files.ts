@@ -2,7 +2,7 @@
  * The segment files of one log, as recovery uses them: it reads them completely, overwrites ranges in them, and removes
  * them. While the log is in use, the writer and the reader hold files of their own.
  *
- * This file does not validate the bytes that it reads.
+ * This file validates only the headers of segments, not their batches.
  */
 import { join } from 'node:path'
 import { DamagedLogError } from '../errors.ts'
@@ -25,7 +25,7 @@ const zeros = Buffer.alloc(CHUNK_BYTES)
 export interface LogSegment {
   readonly sequence: number
   readonly bytes: Buffer
-  /** Seed of the segment's checksums. */
+  /** The start value of the segment's checksums, which ties them to this segment and this data directory. */
   readonly seed: number
 }
 
@@ -42,7 +42,7 @@ export class SegmentFiles {
     this.#identity = identity
   }
 
-  /** The sequences of the files that exist, ascending. */
+  /** Returns the sequence numbers of the segment files that exist, ascending. */
   async list(): Promise<number[]> {
     const names = await this.#files.list(this.#directory)
     return names.flatMap((name) => segmentSequence(name) ?? [])
@@ -67,7 +67,7 @@ export class SegmentFiles {
     return header.sequence === sequence ? header : undefined
   }
 
-  /** The whole segment. Ranges that cannot be read look damaged. The bytes are valid until the next read. */
+  /** Reads a whole segment file. Unreadable ranges fail their checksums later. The next read overwrites the bytes. */
   async read(sequence: number): Promise<LogSegment> {
     return this.#withFile(sequence, async (file) => {
       const size = await file.size()
@@ -77,7 +77,6 @@ export class SegmentFiles {
     })
   }
 
-  /** Makes an empty file. */
   async create(sequence: number): Promise<void> {
     const file = await this.#files.open(this.path(sequence), { create: true })
     await file.close()
@@ -102,7 +101,6 @@ export class SegmentFiles {
     await this.#withFile(sequence, (file) => file.writeDurable([bytes], offset))
   }
 
-  /** Overwrites this range with zeros. */
   async wipe(sequence: number, offset: number, bytes: number): Promise<void> {
     for (let done = 0; done < bytes; done += CHUNK_BYTES) {
       await this.write(sequence, zeros.subarray(0, Math.min(CHUNK_BYTES, bytes - done)), offset + done)

@@ -18,7 +18,9 @@ import type { File, Files } from '../files/files.ts'
 import { SECTOR_BYTES, segmentName } from './segment.ts'
 import type { SegmentSpares } from './segment-spares.ts'
 
-/** Size of one write of zeros. It is small, so that a batch of the log never waits long for it on the disk. */
+/**
+ * A new segment is filled with zeros in writes of this size. It is small, so that appends never wait long for the disk.
+ */
 const CHUNK_BYTES = 256 * 1024
 const zeros = Buffer.alloc(CHUNK_BYTES)
 
@@ -34,7 +36,7 @@ export interface PreparationOptions {
 
 export class SegmentPreparation {
   readonly sequence: number
-  /** Resolves with the file when it is ready. */
+  /** Resolves with the open file of the next segment when it is prepared, so that batches can be written to it. */
   readonly ready: Promise<File>
   readonly #options: PreparationOptions
   /** How many bytes of the file may be filled with zeros so far. `allow` raises this limit as the log grows. */

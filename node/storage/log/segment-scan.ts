@@ -13,12 +13,12 @@ import { alignToSector, SECTOR_BYTES, SEGMENT_HEADER_BYTES } from './segment.ts'
 export interface FoundBatch {
   readonly header: BatchHeader
   readonly offset: number
-  /** Where the last record ends. The next batch begins at the next sector. */
+  /** The offset in the segment at which the batch's last record ends. The next batch begins at the next sector. */
   readonly end: number
   readonly records: readonly PlacedRecord[]
   /** Where a record's header is bad. The records of this batch from there on are lost. */
   readonly brokenAt: number | undefined
-  /** Every byte of the batch is as it was written. */
+  /** Whether all records of the batch are present and pass their checksums. */
   readonly isIntact: boolean
   /** If the scan skipped damaged bytes to find this batch: the offset at which it had expected a batch. */
   readonly skippedFrom: number | undefined

@@ -24,7 +24,7 @@ export const SPARES_MAX = 2
 export interface SparesOptions {
   readonly files: Files
   readonly directory: string
-  /** Size of new segments. */
+  /** The size of new segments. The file of a removed segment is reused only if it has exactly this size. */
   readonly segmentBytes: number
 }
 
@@ -38,8 +38,8 @@ export class SegmentSpares {
   }
 
   /**
-   * Retires unused segments that the manifest lists as removed. Deletes their files, or makes spares of them, `max` at
-   * most.
+   * Disposes of the files of segments that the manifest lists as removed. Up to `max` files in all are kept for reuse
+   * as new segments, and the others are deleted.
    */
   async retire(segments: readonly { readonly sequence: number; readonly bytes: number }[], max: number): Promise<void> {
     const { files, directory, segmentBytes } = this.#options
@@ -64,14 +64,14 @@ export class SegmentSpares {
     return this.#paths.shift()
   }
 
-  /** Takes back a spare that was not used. */
+  /** Returns a recycled segment file to the pool, because it did not become a segment after all. */
   putBack(spare: string): void {
     this.#paths.push(spare)
   }
 
   /**
-   * Renames a spare, which is full of zeros now, to this segment, durably. The file that had the segment's name before
-   * is empty.
+   * Durably renames a recycled file, which is full of zeros now, to the segment `sequence`. This replaces the empty
+   * file that was created in advance under that name.
    */
   async become(spare: string, sequence: number): Promise<void> {
     const { files, directory } = this.#options

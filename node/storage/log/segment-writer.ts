@@ -27,11 +27,11 @@ export interface SegmentWriterOptions {
   readonly onFailure: (cause: unknown) => void
 }
 
-/** Where the log ends. */
+/** Where the write-ahead log ends on disk, and so where the writer continues. */
 export interface LogEnd {
   /** The segment in use; 0 before there is one. */
   readonly sequence: number
-  /** Where the sector after the last batch begins. */
+  /** The offset in the segment at which the next batch begins: the first sector boundary after the last batch. */
   readonly offset: number
   /** Size of the segment in use. */
   readonly segmentBytes: number
@@ -40,7 +40,7 @@ export interface LogEnd {
   readonly highest: number
 }
 
-/** Where the next batch goes, with what its checksums depend on. */
+/** The segment and offset at which the next batch is written, and the seed for its checksums. */
 export interface BatchLocation {
   readonly sequence: number
   readonly seed: number
@@ -54,9 +54,12 @@ export function recordBytesThatFit(segmentBytes: number): number {
   return segmentBytes - SEGMENT_HEADER_BYTES - BATCH_HEADER_BYTES
 }
 
-/** From this size on, a batch gains less from preallocated blocks than writing their zeros costs. */
+/** A batch of this size counts as large: for it, filling a segment with zeros in advance costs more than it saves. */
 const LARGE_BATCH_BYTES = 128 * 1024
-/** A batch also counts as large if it fills this share of a segment. That matters for the tiny segments of simulations. */
+/**
+ * A batch that fills this share of a segment also counts as large, and so favors sparse files over preallocated ones.
+ * That matters for the tiny segments of simulations.
+ */
 const LARGE_BATCH_SHARE = 1 / 8
 /**
  * A sparse file reserves no disk space. So a new segment may be sparse only if the disk has space for this many
@@ -74,11 +77,11 @@ export class SegmentWriter {
   #file: File | undefined
   #end: LogEnd
   #seed: number
-  /** The total size of the large batches in the segment in use. */
+  /** The bytes of the current segment that are in large batches. If most are, the next segment is not preallocated. */
   #largeBytes = 0
-  /** Whether the disk had space for `AMPLE_SEGMENTS` segments when the writer moved to the current segment. */
+  /** Whether the disk had enough free space at the last change of segment for the next one to be a sparse file. */
   #hasAmpleSpace = false
-  /** Header of a segment that has no batch yet. */
+  /** The header of a new segment, kept until it goes to disk in one write with the segment's first batch. */
   #unwrittenHeader: Buffer | undefined
   /**
    * Prepares the file of the next segment. Undefined until the current segment's first batch is synced: an earlier
@@ -97,8 +100,8 @@ export class SegmentWriter {
   }
 
   /**
-   * The segment in use has its header, but a crash tore its first batch. The next batch becomes its first, and must fit
-   * into it.
+   * Whether the current segment has its header but no batch, because a crash tore its first batch. The next batch
+   * becomes its first, and must fit into it.
    */
   get awaitsFirstBatch(): boolean {
     return this.#unwrittenHeader === undefined && this.#isFirst && this.#end.segmentBytes > this.#end.offset

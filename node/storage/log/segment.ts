@@ -45,7 +45,7 @@ export function segmentName(sequence: number): string {
   return `${String(sequence).padStart(16, '0')}.wal`
 }
 
-/** Name of a spare: a file that was this segment and is to become another one. */
+/** Returns the name under which the file of a removed segment is kept until it is reused for a new segment. */
 export function spareName(sequence: number): string {
   return `${String(sequence).padStart(16, '0')}.spare`
 }

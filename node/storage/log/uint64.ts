@@ -9,7 +9,7 @@ export function writeUint64(target: Buffer, at: number, value: number): void {
   target.writeUInt32LE(Math.floor(value / TWO_32), at + 4)
 }
 
-/** Returns a number above 2^53, which is not exact, only for bytes that `writeUint64` never wrote. */
+/** Reads a little-endian 64-bit integer. It is exact up to 2^53, which covers all values that `writeUint64` writes. */
 export function readUint64(source: Buffer, at: number): number {
   return source.readUInt32LE(at) + source.readUInt32LE(at + 4) * TWO_32
 }

@@ -9,7 +9,9 @@
 import type { File } from '../files/files.ts'
 
 const CHUNK_BYTES = 256 * 1024
-/** A page of the operating system: the smallest piece that fails by itself. */
+/**
+ * The smallest unit in which a failed read is retried. It is one page of the operating system, which fails as a whole.
+ */
 const PIECE_BYTES = 4096
 /**
  * How many 4 KiB pieces of one read may be unreadable before the read fails. A disk may retry for seconds before it

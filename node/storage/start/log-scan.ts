@@ -18,7 +18,6 @@ import { endOfRemoved, isRemoved, lastRemoved, type RemovedSegments } from '../s
 /** The maximum number of files that exist after the segment in use: that of the next segment, and one more. */
 const FILES_AHEAD = 2
 
-/** A location in the log. */
 export interface LogLocation {
   readonly sequence: number
   readonly offset: number
@@ -41,7 +40,7 @@ export interface Rewrite extends LogLocation {
 export interface ScanOptions {
   readonly removed: RemovedSegments
   readonly checkpoint: { readonly group: GroupId; readonly mark: EntryId } | undefined
-  /** The log was opened before, so it must be there. */
+  /** Whether an earlier start has opened the log, so that a missing log is damage and not a new node. */
   readonly mustExist: boolean
 }
 
@@ -54,11 +53,13 @@ export class LogScan {
   readonly catalog = new SegmentCatalog()
   /** Files that still exist, though their segments were removed on purpose. */
   readonly leftovers: number[] = []
-  /** Segments after the one in use whose files are missing. */
+  /** The segments after the last used one whose files are missing. They held no data, so this is no damage. */
   readonly absent: number[] = []
   readonly rests: ZeroFill[] = []
   again: Rewrite | undefined
-  /** Whether all records of some group are lost. */
+  /**
+   * Whether the last batch header counts more Raft groups than the scan found, so that one has lost all its records.
+   */
   isGroupLost = false
   readonly #segments: SegmentFiles
   readonly #options: ScanOptions
@@ -272,7 +273,7 @@ export class LogScan {
     const end = endOf(last, isTorn)
     this.#checkRest(segment, end)
     if (last === undefined || last.isIntact) this.#writeAgain(segment, last)
-    // Nothing more is written to a damaged segment.
+    // If the segment lacks its header or is truncated, report it as full, so that the writer moves on to a new one.
     const isSound = header !== undefined && bytes.length >= header.segmentBytes
     this.#end = { sequence, offset: end, segmentBytes: isSound ? header.segmentBytes : end }
     this.#lastBatch = Math.max(this.#lastBatch, (header?.firstBatch ?? 1) - 1)
@@ -294,7 +295,7 @@ export class LogScan {
     this.again = { sequence, offset, data }
   }
 
-  /** Checks a segment that was only prepared, or whose first batch was in progress. */
+  /** Scans a segment after the last used one for the remains of a torn first write, which recovery must zero out. */
   async #checkUnused(sequence: number): Promise<void> {
     this.#checkRest(await this.#segments.read(sequence), 0)
   }

@@ -14,7 +14,7 @@ import type { CheckpointOrigin } from '../store/checkpoints.ts'
 export interface Mismatch {
   /** The checkpoint's last entry. The log must be reset so that it continues after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term }
-  /** Whether the reset loses synced entries. */
+  /** Whether resetting the log to the checkpoint means that synced entries are lost, which puts the node in doubt. */
   readonly forgets: boolean
   readonly what: string
 }

@@ -16,7 +16,7 @@ export interface Leftover {
 /** Synced data that is gone or altered. */
 export interface LogDamage {
   readonly file: string
-  /** Bytes from the start of the file. */
+  /** Where the damage is, in bytes from the start of the file. */
   readonly offset: number
   readonly what: string
 }

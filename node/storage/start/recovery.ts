@@ -53,7 +53,10 @@ export interface Recovery {
   readonly groups: Map<string, GroupHistory>
   readonly catalog: SegmentCatalog
   readonly report: RecoveryReport
-  /** Damage to be recorded in the log, together with the groups' states; undefined when there is nothing to record. */
+  /**
+   * The damage that this start must record in the log as accepted, so that later starts do not report it again.
+   * Undefined if there is nothing to record.
+   */
   readonly accepted: readonly PlacedDamage[] | undefined
 }
 
@@ -108,7 +111,8 @@ function newestMembership(groups: Map<string, GroupHistory>, { checkpoint }: Sca
 }
 
 /**
- * Repairs the files. Apart from the records that are appended afterwards, only this part of a start changes the disk.
+ * Applies the scan's findings to the files: rewrites the last batch, zeroes torn writes, deletes leftover files and
+ * creates missing empty ones. Recovery changes no segment before this step.
  */
 async function fixFiles(scan: LogScan, segments: SegmentFiles): Promise<void> {
   const { again, rests, leftovers, absent } = scan

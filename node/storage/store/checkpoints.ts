@@ -4,9 +4,10 @@
  * either the old one or the new one is complete on disk.
  *
  *     checkpoint                          the record of the current one
- *     chunk/<generation>/<number>         the chunks; a generation is one attempt to write a checkpoint; none has chunks of two
+ *     chunk/<generation>/<number>         its chunks; each attempt to write a checkpoint has its own generation
  *
- * A checkpoint that is being sent to a peer is pinned: it outlives its successor until it is released (trap 28).
+ * A checkpoint that is being sent to a peer is pinned: even if a newer one replaces it, it is kept until it is released
+ * (trap 28).
  *
  * The caller decides what is in a chunk and when to make a checkpoint, and makes sure that no checkpoint is ahead of
  * the log.
@@ -40,20 +41,20 @@ type PaceClock = Pick<Clock, 'now' | 'setTimer'>
 /** Writes one new checkpoint, chunk by chunk. Each call must have ended before the next one begins. */
 export interface CheckpointWriter {
   /**
-   * Resolves when the chunk is durable, after a pause that lets the log's writes through. A chunk has at most 256 KiB.
+   * Stores the checkpoint's next chunk, of at most 256 KiB. Resolves when it is durable, after a pause that leaves the
+   * disk to the log's writes.
    */
   put(chunk: Uint8Array): Promise<void>
   /**
-   * Makes the checkpoint current. If one at the same index or a newer one is current already, this one is abandoned
-   * instead. A damaged one is replaced at its own index too. Resolves with the checkpoint that is current then,
-   * durably.
+   * Makes the written checkpoint the current one, and resolves with the checkpoint that is durably current then. The
+   * written one is abandoned if the current one is newer, or has the same index and is not damaged.
    */
   commit(): Promise<CheckpointInfo>
   /** Deletes the chunks that were put. Has no effect after a commit. */
   abandon(): Promise<void>
 }
 
-/** The record as it is stored. */
+/** The JSON record in the key-value store that describes the current checkpoint and identifies its chunks. */
 interface CheckpointRecord {
   readonly index: LogIndex
   readonly term: number
@@ -80,7 +81,7 @@ export class Checkpoints {
    * key is the checkpoint's log index.
    */
   readonly #pinned = new Map<LogIndex, Held>()
-  /** Keys of a damaged checkpoint. They are deleted when another one replaces it. */
+  /** The store's keys of the chunks of a damaged checkpoint. They are deleted when a new checkpoint replaces it. */
   #remains: readonly string[] = []
   #generation = 0
   #writtenBytes = 0
@@ -91,8 +92,8 @@ export class Checkpoints {
   }
 
   /**
-   * Reads the current checkpoint and checks every chunk of it, then deletes what unfinished writers left. Without a
-   * clock there are no pauses.
+   * Reads the current checkpoint and checks every chunk of it, then deletes the chunks of unfinished checkpoints.
+   * Without `clock`, the writing of new checkpoints is not throttled.
    */
   static async open(store: Store, clock?: PaceClock): Promise<Checkpoints> {
     const checkpoints = new Checkpoints(store, clock)

@@ -17,9 +17,9 @@ export interface DoubtMark {
    * higher number if the loss was found while the node was running.
    */
   readonly number: number
-  /** The cause of the doubt, for operators. */
+  /** Tells operators why the node may have lost synced data, for example which file was damaged. */
   readonly reason: string
-  /** When the mark was set, in milliseconds of the wall clock. */
+  /** When the node found that it may have lost data, in milliseconds of the wall clock. */
   readonly at: number
 }
 

@@ -20,14 +20,14 @@ const FORMAT = 2
 export interface IdentityOptions {
   readonly store: Store
   readonly nodeId: NodeId
-  /** There is a write-ahead log beside the store, so there must be an identity. */
+  /** Whether the directory has log segments. If so, a missing identity record was lost, and the node is not new. */
   readonly logExists: boolean
   /**
-   * The identity that the log's segments name; undefined when they name none. Called only when the record is gone or
-   * damaged.
+   * Reads node id and incarnation from the log's segment headers, or undefined if they name none. Called only when the
+   * identity record in the store is gone or damaged.
    */
   readonly readLogIdentity: () => Promise<LogIdentity | undefined>
-  /** Generates a new, unique incarnation. */
+  /** Generates the unique id (incarnation) of a new data directory. */
   readonly generateIncarnation: () => Incarnation
   /** Returns the time of the wall clock in milliseconds, which is the lower bound for the new boot id. */
   readonly wallNow: () => number
@@ -38,7 +38,7 @@ export interface IdentityRecord {
   readonly incarnation: Incarnation
   /** The id of the node's cluster. It comes from the log's first entry, and is absent until that is known. */
   readonly clusterId?: string
-  /** Set when the record was rebuilt from the log. Its other fields are lost. */
+  /** Set when the identity was rebuilt from the log's segment headers, which have only node id and incarnation. */
   readonly rebuilt?: true
   /** Set when the directory belonged to a cluster whose id is lost and cannot be recovered. */
   readonly founded?: true
@@ -52,7 +52,10 @@ export interface IdentityRecord {
   readonly bootId: number
 }
 
-/** How the record was found. `missing` and `damaged`: it was rebuilt from the log. */
+/**
+ * Where the identity came from: read from the store, generated for a new directory, or rebuilt from the log because the
+ * store's record was `missing` or `damaged`.
+ */
 export type IdentityOrigin = 'stored' | 'generated' | 'missing' | 'damaged'
 
 export class Identity {
@@ -61,7 +64,7 @@ export class Identity {
   readonly previousBootId: number
   readonly #store: Store
   #record: IdentityRecord
-  /** Each write waits for the one before it, so that none overwrites a change that was just made. */
+  /** The last write of the identity record. The next one waits for it, so that it does not overwrite that change. */
   #lastWrite: Promise<void> = Promise.resolve()
 
   private constructor(store: Store, record: IdentityRecord, origin: IdentityOrigin, previousBootId: number) {
@@ -72,8 +75,8 @@ export class Identity {
   }
 
   /**
-   * Reads or rebuilds the identity, and changes nothing yet; `begin` does. Throws IdentityError, or the errors of the
-   * store.
+   * Reads, rebuilds or generates the directory's identity, and picks this start's boot id. Nothing is written until
+   * `begin` is called. Throws IdentityError, or the errors of the store.
    */
   static async open(options: IdentityOptions): Promise<Identity> {
     const { store, nodeId, wallNow } = options
@@ -82,7 +85,7 @@ export class Identity {
       const whose = `the data directory belongs to node ${record.nodeId}, not to ${nodeId}`
       throw new IdentityError('ForeignDirectory', whose)
     }
-    // At least the wall clock, so that the boot id increases even after the stored counter was lost.
+    // The boot id is at least the wall clock's time, so that it increases even after the stored counter was lost.
     const bootId = Math.max(record.bootId + 1, Math.floor(wallNow()))
     invariant(Number.isSafeInteger(bootId), 'boot ids are exact integers')
     return new Identity(store, { ...record, bootId }, origin, record.bootId)
@@ -111,7 +114,7 @@ export class Identity {
     return this.#record.joined === true
   }
 
-  /** Whether the record was rebuilt. If so, a missing cluster id does not mean that there was no cluster. */
+  /** Whether the identity was ever rebuilt from the log. If so, the node may have had a cluster whose id is lost. */
   get rebuilt(): boolean {
     return this.#record.rebuilt === true
   }
@@ -120,7 +123,7 @@ export class Identity {
     return this.#record.logBegun
   }
 
-  /** Boot id of this start; higher than those of all starts before it. Use it only after `begin`. */
+  /** The boot id of this start, higher than all earlier ones. Use it only after `begin` has made it durable. */
   get bootId(): number {
     return this.#record.bootId
   }
@@ -135,7 +138,9 @@ export class Identity {
     await write(recordPut(KEY, FORMAT, this.#record))
   }
 
-  /** Persists the cluster id from the log's first entry. Throws IdentityError when it was another one. */
+  /**
+   * Persists the cluster id from the log's first entry. Throws IdentityError if the directory has another cluster id.
+   */
   async setClusterId(clusterId: string): Promise<void> {
     await this.#replace((record) => {
       if (record.clusterId !== undefined && record.clusterId !== clusterId) {

@@ -1,5 +1,6 @@
 /**
- * The store port on `level`. LevelDB's lock also keeps a second process out of the directory.
+ * Implements the node's key-value store (`Store`) with LevelDB, through the package `level`. LevelDB's lock also keeps
+ * a second process out of the directory.
  *
  * LevelDB verifies checksums only on request, and `level` has no option for that (trap 24). So each value carries a
  * checksum of its own. The checksum covers the key, so that no value passes for that of another key.
@@ -27,7 +28,7 @@ import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
 /** A write must delete at least this many keys to start a LevelDB compaction, because fewer keys free little space. */
 const COMPACT_DELETES = 4
-/** Sorts after every key that begins with the prefix before it, because keys are ASCII. */
+/** Appended to a prefix, this is the upper bound of all keys with that prefix, because keys are ASCII. */
 const PREFIX_END = '\uffff'
 /** A value begins with a u32 checksum of what follows, and a u8 format. */
 const HEADER_BYTES = 5
@@ -41,7 +42,7 @@ type ServerLevel = Level<string, Buffer> & { compactRange(from: string, to: stri
 
 export interface LevelStoreOptions {
   readonly files: Files
-  /** Created if it is missing. */
+  /** The folder of the LevelDB database. It is created if it is missing. */
   readonly directory: string
   /** Called once when the disk has failed, even if no write is pending. The node must stop. */
   readonly onFailure?: (error: StorageFailedError) => void
@@ -54,7 +55,7 @@ export interface LevelStoreOptions {
 export class LevelStore implements Store {
   readonly #options: LevelStoreOptions
   readonly #level: ServerLevel
-  /** Reads and writes run one at a time. */
+  /** Runs the store's reads and writes one at a time, so that they take only one thread of Node's thread pool. */
   readonly #semaphore = new Semaphore(1)
   #failure: StorageFailedError | undefined
   #closed: Promise<void> | undefined
@@ -166,7 +167,10 @@ export class LevelStore implements Store {
     return this.#failure
   }
 
-  /** Reclaims disk space. One compaction runs at a time; keys that are deleted meanwhile wait for the next. */
+  /**
+   * Has LevelDB compact the range of the deleted keys, to free their disk space. One compaction runs at a time; keys
+   * that are deleted meanwhile wait for the next.
+   */
   #reclaim(deletes: readonly string[]): void {
     const keys = [...deletes, ...(this.#garbage === undefined ? [] : [this.#garbage.from, this.#garbage.to])].sort()
     this.#garbage = { from: keys[0]!, to: keys.at(-1)! }

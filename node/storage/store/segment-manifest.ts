@@ -22,17 +22,16 @@ export interface SegmentRange {
 export interface RemovedSegments {
   /** All segments with a lower sequence were removed. */
   readonly removedBelow: number
-  /** More removed segments: ascending ranges above `removedBelow`, none of them empty, and none touches the next. */
+  /** The removed segments above `removedBelow`, as ascending, non-empty ranges that do not touch each other. */
   readonly removed: readonly SegmentRange[]
 }
 
 export interface SegmentManifest {
   readonly value: RemovedSegments
-  /** Resolves when the removal is recorded durably. Only then may the files be deleted. */
+  /** Durably lists these log segments as removed on purpose. Their files may be deleted only after this resolves. */
   remove(sequences: readonly number[]): Promise<void>
 }
 
-/** Nothing was removed yet. */
 export const nothingRemoved: RemovedSegments = { removedBelow: 1, removed: [] }
 
 /**
@@ -96,7 +95,7 @@ export function lastRemoved({ removedBelow, removed }: RemovedSegments): number 
   return (removed.at(-1)?.to ?? removedBelow) - 1
 }
 
-/** Adds these segments, and joins ranges that touch. */
+/** Returns the list of removed segments with `sequences` added, and with adjacent ranges merged. */
 export function withRemoved(value: RemovedSegments, sequences: readonly number[]): RemovedSegments {
   const ranges = [...value.removed, ...sequences.map((sequence) => ({ from: sequence, to: sequence + 1 }))]
   const below = { from: 0, to: value.removedBelow }

@@ -1,7 +1,7 @@
 /**
- * The store port: a small ordered map from keys to values. It holds what a node replaces as a whole: its identity, the
- * mark of a doubt, the manifest of its log's segments, and its checkpoints. In production a `level` store is behind it
- * (level-store.ts); in tests and in the simulator, a store with crashes, corruption and total loss.
+ * The interface of the node's small, ordered key-value store. It holds what a node replaces as a whole: its identity,
+ * the mark that it may have lost data, the manifest of its log's segments, and its checkpoints. In production a `level`
+ * store is behind it (level-store.ts); in tests and in the simulator, a store with crashes, corruption and total loss.
  *
  * Data that is written often, or whose damage must be found record by record, belongs in the log (trap 24).
  */

@@ -1,8 +1,8 @@
 /**
  * A store that detects lost values. LevelDB may lose a key to corruption without an error, or return an older value of
- * it. A doubt that was lost in this way would look like the absence of a doubt. So one more value, the table of
- * contents, lists the other values and their checksums. Each change of a listed value writes the table in the same
- * atomic batch.
+ * it. If the record that the node may have lost data (its doubt) vanished in this way, the node would wrongly be
+ * trusted. So one more value, the table of contents, lists the other values and their checksums. Each change of a
+ * listed value writes the table in the same atomic batch.
  *
  * The table lists the keys without a slash: identity, doubt, manifest, and the checkpoint's record. That record has the
  * number of chunks.
@@ -29,7 +29,7 @@ export class VerifiedStore implements Store {
    * key was deleted.
    */
   readonly #sums: Map<string, number | undefined>
-  /** Whether a value that is not in `#sums` is known to be absent, and not lost. */
+  /** Whether the table of contents was intact or the store is new. If not, a key that is absent counts as lost. */
   readonly #isComplete: boolean
 
   private constructor(store: Store, sums: ReadonlyMap<string, number>, isComplete: boolean) {
@@ -38,7 +38,9 @@ export class VerifiedStore implements Store {
     this.#isComplete = isComplete
   }
 
-  /** Wraps the store, which from now on must be used only through the wrapper. */
+  /**
+   * Wraps the store to detect lost values. All later writes must go through the wrapper, which tracks their checksums.
+   */
   static async open(store: Store): Promise<VerifiedStore> {
     const contents = await readContents(store)
     if (contents !== undefined) return new VerifiedStore(store, new Map(Object.entries(contents.values)), true)
