@@ -10,8 +10,8 @@ import type { OpenSocket } from './connection/socket.ts'
 export * from './public-api.ts'
 
 /**
- * See client/index.ts. A browser has no environment variables: without servers the client connects to the cluster that
- * `meshmq dev` starts on this machine.
+ * Connects to a cluster from a browser, with the same arguments and errors as `connect` in Node. A browser has no
+ * environment variables: without servers the client connects to the cluster that `meshmq dev` starts on this machine.
  */
 export function connect(target?: Connectable, options?: PartialConnectOptions): Promise<Client> {
   const socketsWith = (tls?: ClientTlsOptions): OpenSocket => {

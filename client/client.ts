@@ -169,7 +169,7 @@ export class Client implements AsyncDisposable {
   ): Promise<PubAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     const { publisher } = this.#session
-    // The fast path: most topics are strings.
+    // Most topics are plain strings, which skip the allocation in `partsOf`.
     if (typeof topic === 'string') return publisher.publish('publish', topic, body, options, undefined)
     const { name, schema } = partsOf(topic)
     return publisher.publish('publish', name, body, options, schema)
@@ -373,8 +373,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Calls the handler with each broadcast on a matching topic, one at a time. Resolves when later broadcasts reach it. A
-   * listener that is too slow holds nobody up: it misses messages, and `onMissed` says so.
+   * Calls the handler with each broadcast on a matching topic, one at a time. Resolves when later broadcasts reach it.
+   * A listener that is too slow holds nobody up: it misses messages, and `onMissed` says so.
    */
   listen<T = Body>(
     pattern: string,

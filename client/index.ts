@@ -26,7 +26,7 @@ export function connect(target?: Connectable, options?: PartialConnectOptions): 
 }
 
 function serversByDefault(): readonly string[] {
-  // Spaces and line feeds separate addresses too, since scripts often put this variable together.
+  // White space separates addresses as well as commas do, since scripts often build `MESHMQ_SERVERS` from a list.
   const servers = (process.env.MESHMQ_SERVERS ?? '').split(/[\s,]+/).filter((server) => server !== '')
   return servers.length === 0 ? localServers : servers
 }

@@ -57,7 +57,9 @@ export function openTelemetry({ tracerProvider, meterProvider }: OpenTelemetryOp
 class MessagingSpans implements Telemetry {
   readonly #tracer: Tracer
   readonly #metrics: MessagingMetrics
-  /** The contexts in which the handlers of messages ran. */
+  /**
+   * The OpenTelemetry context of each message's handler span. It is the parent of the span that settles the message.
+   */
   readonly #handled = new WeakMap<TracedMessage, Context>()
 
   constructor(tracer: Tracer, measures: MessagingMetrics) {
@@ -77,7 +79,8 @@ class MessagingSpans implements Telemetry {
     const span = this.#tracer.startSpan(`${operation} ${destination}`, { kind: SpanKind.PRODUCER, attributes }, parent)
     const elapsed = stopwatch()
     const measured = measuredBy(operation, 'send', operation === 'send' ? destination : undefined)
-    // The caller gets the derived promise, so an unhandled rejection is still reported.
+    // The caller gets the promise that `then` returns and not the original. The original counts as handled by these
+    // callbacks, so Node would not report its rejection if the caller ignored it.
     return call(withContext(options, trace.setSpan(parent, span), from)).then(
       (result) => {
         this.#metrics.sent(measured, elapsed(), undefined)
@@ -220,8 +223,8 @@ function sendersContext(from: Trace | undefined): Context {
 }
 
 /**
- * The context of a message's sender. It is built from the headers alone. The context that is active when a message
- * arrives is that of the socket: it belongs to the caller of `connect`, perhaps for another tenant.
+ * Extracts the trace context of a message's sender from its headers alone. The context that is active when a message
+ * arrives is ignored: it belongs to the caller of `connect`, perhaps for another tenant.
  */
 function contextOf({ headers }: TracedMessage): Context {
   const strings = Object.entries(headers).filter(([, value]) => typeof value === 'string')
@@ -236,8 +239,8 @@ function injected(own: Context): Trace | undefined {
 }
 
 /**
- * Returns the headers that the propagator writes for the context `own`. If `traceparent` is missing from them, the W3C
- * Trace Context of `from` is added.
+ * Returns the trace headers for the OpenTelemetry context `own`. If the registered propagator writes no `traceparent`,
+ * the W3C Trace Context headers of `from`, the trace of the message being handled, are passed on as well.
  */
 function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
   const headers = injected(own)
@@ -266,8 +269,8 @@ function withContext<O extends Traceable>(
   const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
   // Headers that have their own `traceparent` stay unchanged. So do invalid headers, which the client then rejects.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
-  // The headers of the incoming trace are set to undefined. Otherwise the client would add back what the handler has
-  // removed from its context, such as baggage.
+  // The trace headers of the message being handled are set to undefined first. Otherwise the client would copy them to
+  // the outgoing message, even those that the handler has removed from its context, such as baggage.
   const removed = Object.fromEntries(Object.keys(from ?? {}).map((name) => [name, undefined]))
   return { ...options, headers: { ...removed, ...headers, ...given } } as O
 }

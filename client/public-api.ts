@@ -110,7 +110,7 @@ export type {
 export type { Trace } from './tracing/trace-context.ts'
 export type { ClientClock, ClientSocket, ClientSocketHandlers, OpenClientSocket }
 
-// Applications of release 0.1.0 that have a clock or a socket of their own import these names.
+// Release 0.1.0 exported the following types under these names. Applications with a custom clock or socket use them.
 
 /** @deprecated Import `ClientClock`. */
 export type Clock = ClientClock

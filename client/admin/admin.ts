@@ -197,8 +197,8 @@ export class Admin {
   }
 
   /**
-   * Lists the consumer groups of clients of Kafka and Redis that the user may see, in the order of their names. A group has
-   * one row for each stream in which it has a position.
+   * Lists the consumer groups of Kafka and Redis clients that the user may see, in the order of their names. A group is
+   * listed once for each stream that it reads.
    */
   async consumerGroups(options: ConsumerGroupsOptions = {}): Promise<ConsumerGroupStats[]> {
     rejectUnknown('consumerGroups', options, [...STATS_OPTIONS, 'stream'])
@@ -324,7 +324,9 @@ export class Admin {
     return status as ClusterStatus
   }
 
-  /** Fetches one part, and retries after a timeout, which a slow disk may cause. The query is idempotent. */
+  /**
+   * Fetches one part of a backup, and retries after a timeout, which a slow disk may cause. The query is idempotent.
+   */
   async #backupPart(query: Omit<Query, 'id' | 'what'>, signal: AbortSignal | undefined): Promise<BackupPart> {
     for (let tries = 1; ; tries++) {
       try {

@@ -10,7 +10,10 @@ export interface ClusterStatus {
   readonly node: string
   /** The version of that node's meshmq package. */
   readonly version: string
-  /** The machine `version` in force, the highest one that the node knows, and the reasons that delay an upgrade. */
+  /**
+   * `version` is the version of the state machine's rules that the cluster runs, and `known` the highest one that this
+   * node supports. `waitsFor` lists the reasons why the cluster has not been upgraded to it yet.
+   */
   readonly machine: { readonly version: number; readonly known: number; readonly waitsFor: string[] }
   /** The permissions of this client's user. Undefined if the node is of a release before 0.3.0. */
   readonly permissions?: Permissions
@@ -36,9 +39,9 @@ export interface ClusterStatus {
   readonly sessions?: number
   /** The node's protocol adapters, by name. */
   readonly adapters?: Readonly<Record<string, { readonly address: string; readonly connections: number }>>
-  /** Identifies the contents of the node's data directory. */
+  /** Identifies one life of the node's data directory. It changes when the node starts with an empty directory. */
   readonly incarnation?: string
-  /** Rises with each start of the node. */
+  /** Identifies the current run of the node's process. It rises with each start of the node. */
   readonly bootId?: number
   /** The last log index that is known to be committed. */
   readonly commitIndex?: number
@@ -52,7 +55,7 @@ export interface ClusterStatus {
   readonly checkpointIndex?: number
   /** Nonzero while the node may have lost votes or log entries, and so is excluded from quorums. */
   readonly doubt?: number
-  /** The target of a leadership transfer in progress. */
+  /** The id of the node to which this node is transferring the leadership. Undefined if no transfer is in progress. */
   readonly transferee?: string
   /** The index of the checkpoint that the node is fetching from the leader. */
   readonly installing?: number
@@ -64,9 +67,9 @@ export interface ClusterStatus {
   readonly diskFreeBytes?: number
   /** The resident memory of the node's process. */
   readonly memoryBytes?: number
-  /** The time of the replicated state machine. */
+  /** The replicated clock that the leader stamps on each log entry. It stands still while there is no leader. */
   readonly machineTimeMs?: number
-  /** Nodes of a later release may report more. */
+  /** Nodes of a later release may report further fields. */
   readonly [field: string]: unknown
 }
 

@@ -9,7 +9,7 @@ import type { DeadLetterCount, Queue } from '../queue/queue.ts'
 import type { QueueFigures } from '../queue/stats.ts'
 import type { Admin } from './admin.ts'
 
-/** One row of `client.deadLetterCounts`. */
+/** One result of `client.deadLetterCounts`: the number of dead letters in one queue with one origin and one reason. */
 export interface LocatedDeadLetterCount extends DeadLetterCount {
   /** The queue that holds the dead letters. `queue` is the one that they came from. */
   readonly deadLetterQueue: string
@@ -44,7 +44,8 @@ async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadL
     return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
-    // A user who may not read the default queue must not conclude that it has no dead letters.
+    // A queue that the user may not read is skipped, except the default dead-letter queue. Its error is thrown, or the
+    // user would conclude that there are no dead letters.
     const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEFAULT_DEAD_LETTER_QUEUE
     if (error.code === 'NotFound' || isHidden) return []
     throw error

@@ -63,7 +63,10 @@ export interface Definitions {
     readonly bindings?: readonly string[]
     /** The bindings from exchanges to the queue. */
     readonly boundTo?: readonly ExchangeSource[]
-    /** Only if the queue is a group: its stream and its patterns. An imported group begins at the first message. */
+    /**
+     * Present only if the queue is a stream group: the stream that it reads, and the topic patterns that it selects. An
+     * imported group begins at the stream's first message.
+     */
     readonly group?: { readonly stream: string; readonly match?: readonly string[] }
   }[]
   /** The streams and stores. An import declares them, so it never shortens a retention or removes a partition. */
@@ -76,7 +79,7 @@ export interface Definitions {
     readonly partitions?: number
     /** The size up to which a segment file grows. */
     readonly segmentBytes?: number
-    /** The maximum number of keys. Present only if the stream keeps keys. */
+    /** The maximum number of keys in the stream. Present only for a store, or a stream with the option `keys`. */
     readonly maxKeys?: number
     /** The size limit of the stream. Present only with the retention `'latest'`. */
     readonly maxBytes?: number
@@ -84,7 +87,7 @@ export interface Definitions {
     readonly bindings?: readonly string[]
     /** The bindings from exchanges to the stream. */
     readonly boundTo?: readonly ExchangeSource[]
-    /** The arguments with which an AMQP client has declared it. */
+    /** The arguments with which an AMQP client has declared the stream. */
     readonly amqp?: AmqpDeclaration
     /**
      * Whether the stream is a compacted topic of Kafka. Like `config`, it applies only if the import creates the
@@ -100,14 +103,16 @@ export interface Definitions {
     readonly exchange: string
     /** The settings that the adapter of another protocol keeps with the exchange. */
     readonly protocol?: ProtocolSettings
-    /** The SNS subscriptions whose queues do not exist. */
+    /** The bindings of SNS subscriptions to this exchange that are suspended, because their queues do not exist. */
     readonly suspended?: readonly Pick<ExchangeTarget, 'queue' | 'key' | 'arguments'>[]
     /** The bindings from other exchanges to this one. */
     readonly boundTo?: readonly ExchangeSource[]
   })[]
   /** The overrides of `setQueues`, in the order in which they were set. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
-  /** The users. `rights`, `denied` and `quotas` are as in `UserChanges`. */
+  /**
+   * The users, with their hashed credentials, permissions (`rights`), denied patterns and quotas (see `UserChanges`).
+   */
   readonly users?: readonly {
     /** The name of the user. */
     readonly user: string
@@ -115,7 +120,9 @@ export interface Definitions {
     readonly password?: string
     /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>
-    /** The access keys, by id. They work only on nodes with the `accessKeySecret` of the cluster that generated them. */
+    /**
+     * The access keys, by id. They work only on nodes with the `accessKeySecret` of the cluster that generated them.
+     */
     readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights?: UserRights
     readonly denied?: DeniedPatterns

@@ -28,7 +28,7 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** The maximum number of commands in flight at a time. */
+/** The maximum number of commands that an import has in flight at a time, and that one query of its dry run holds. */
 const COMMANDS_MAX = 100
 /** A dry run sends its commands in several queries. A query is full once it has this many bytes. */
 const QUERY_BYTES_MAX = 256 * 1024
@@ -49,7 +49,7 @@ export async function importDefinitions(
   const dryRunQuery: DryRunQuery = (query) =>
     optionalQuery(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
   const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
-    // A node of an older release has no dry run, and still accepts imports.
+    // The import proceeds without a dry run if the node is of an older release that has none, or denies it to the user.
     const isMissing = error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')
     if (isMissing && !isDryRun) return undefined
     throw error
@@ -60,7 +60,8 @@ export async function importDefinitions(
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
   const send = async ({ about, command }: Part) => {
-    // The binding is recorded first, since messages may arrive through it before the command's outcome does.
+    // The client records its own binding before it sends the command. Messages may arrive through the binding before
+    // the command's outcome does, and must already be dispatched to the subscriptions.
     if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
     await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal).catch((cause: unknown) => {
       if (!(cause instanceof MeshError)) throw cause
@@ -74,7 +75,10 @@ export async function importDefinitions(
 
 type DryRunQuery = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
 
-/** Rejects with the error of the first part that the cluster would reject. */
+/**
+ * Has the node apply the import's commands to a copy of the configuration. Rejects with the error of the first command
+ * that the cluster would reject.
+ */
 async function dryRun(parts: readonly Part[], dryRunQuery: DryRunQuery): Promise<void> {
   const encoded = parts.map(({ command }) => encode(command))
   let offset = 0
@@ -169,7 +173,7 @@ async function checkCronRules(
   }
 }
 
-/** The commands for everything but the users, in dependency order. */
+/** Builds the commands that import everything but the users. Each command follows those that it depends on. */
 function setupParts({
   virtualHosts = [],
   queues = [],

@@ -5,7 +5,7 @@ import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
 import type { QueueFigures } from '../queue/stats.ts'
 
-/** The maximum number of rows that a node sends at once. */
+/** The highest `limit` of `admin.queuePage` and `admin.connections`: a node lists no more than this in one page. */
 const ROWS_MAX = 500
 
 /**
@@ -65,14 +65,14 @@ export interface ConnectionPageOptions extends PageOptions {
   readonly sort?: ConnectionOrder | undefined
 }
 
-/** One row of `queuePage`. It has no `bindings`, since there may be many. */
+/** The stats and rates of one queue in `admin.queuePage`. They omit the queue's `bindings`, since there may be many. */
 export interface QueueRow extends QueueFigures, QueueActivity {}
 
 /** The result of `admin.queuePage`. */
 export interface QueuePage {
   /** The number of queues that match the search, on all pages. */
   readonly total: number
-  /** The rows of this page. */
+  /** The queues on this page, in the requested order. */
   readonly queues: readonly QueueRow[]
 }
 
@@ -83,7 +83,7 @@ export interface Connection extends ConnectionRow {}
 export interface ConnectionPage {
   /** The number of connections that match the search, on all pages. */
   readonly total: number
-  /** The rows of this page. */
+  /** The connections on this page, in the requested order. */
   readonly connections: readonly Connection[]
 }
 
@@ -116,7 +116,10 @@ export function readConnectionPageOptions(options: ConnectionPageOptions = {}): 
   return readPageOptions('connections', options, connectionOrders)
 }
 
-/** Reads all pages of the query `queues` or `exchanges`. A node of an older release sends the whole list at once. */
+/**
+ * Reads all pages of a paginated list, such as that of the queues or exchanges, and joins them. `query` fetches the
+ * page after a cursor. A node of an older release sends the whole list at once.
+ */
 export async function readAllPages<Row>(query: (after: string) => Promise<unknown>): Promise<Row[]> {
   const pages: Row[][] = []
   for (let after: string | undefined = ''; after !== undefined; ) {

@@ -48,7 +48,10 @@ export interface UserChanges {
    * replaced.
    */
   readonly denied?: DeniedPatterns | undefined
-  /** The most that the user may have of each shared resource, such as queues and connections. Null removes a quota. Default: no limit. */
+  /**
+   * The most that the user may have of each shared resource, such as queues and connections. Null removes a quota.
+   * Default: no limit.
+   */
   readonly quotas?: QuotaChanges | undefined
 }
 
@@ -75,7 +78,10 @@ export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits)
   }
 }
 
-/** Waits until the cluster supports the access keys, quotas and denied patterns. Older versions would ignore them. */
+/**
+ * Waits until the cluster's machine version supports the access keys, quotas and denied patterns in a change of a user,
+ * if the change has any. An older version would silently ignore them.
+ */
 export async function untilLimitsApply(
   session: Session,
   settings: Settings,
@@ -152,7 +158,9 @@ async function command(session: Session, settings: Settings, signal: AbortSignal
 }
 
 /**
- * A cluster without users or tokens is open to all. The first user ends that, so it must be an admin who can log in.
+ * Throws Precondition if the change would create the cluster's first user, and that user is not an admin who can log
+ * in. A cluster without users or tokens is open to all, and the first user ends that, so nobody could manage it
+ * afterwards.
  */
 export async function preventLockout(
   session: Session,

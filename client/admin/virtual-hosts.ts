@@ -12,7 +12,10 @@ export interface VirtualHost extends VirtualHostRow {}
 
 /** Options of `admin.addVirtualHost`. */
 export interface AddVirtualHostOptions {
-  /** Queues and exchanges whose names already have the prefix become part of the virtual host. Default false. */
+  /**
+   * With `true`, existing queues and exchanges whose names begin with the virtual host's name and a dot become part of
+   * the virtual host. Default false.
+   */
   readonly adopt?: boolean | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -20,9 +23,14 @@ export interface AddVirtualHostOptions {
 
 /** Options of `admin.removeVirtualHost`. */
 export interface RemoveVirtualHostOptions {
-  /** Deletes its queues and streams, with their messages, and its exchanges first. Default false. */
+  /**
+   * With `true` the virtual host's queues, streams and exchanges are deleted first, with all messages. Default false.
+   */
   readonly force?: boolean | undefined
-  /** Leaves its queues and exchanges to `/`, under their full names. This reverses `adopt`. Default false. */
+  /**
+   * With `true` the virtual host's queues and exchanges are kept, and belong to the default virtual host `/` under
+   * their full names. This reverses `adopt`. Default false.
+   */
   readonly keep?: boolean | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -77,7 +85,8 @@ export class VirtualHosts {
         ...streams.map((stream) => this.#command({ type: 'deleteStream', stream }, signal)),
         ...exchanges.map((exchange) => this.#command({ type: 'deleteExchange', exchange }, signal)),
       ])
-      // A dead-letter queue can be deleted in the next round, after the queues that name it.
+      // Deleting a dead-letter queue fails with Precondition while other queues name it. That is ignored, because the
+      // next iteration deletes it after those queues are gone.
       const failure = deletions.find((each) => each.status === 'rejected' && !isHarmless(each.reason))
       if (failure?.status === 'rejected') throw failure.reason
     }

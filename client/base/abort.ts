@@ -55,8 +55,9 @@ export function aborted(signal: AbortSignal, outcome: 'unknown' | 'not-applied')
 }
 
 /**
- * Returns the signal of a call that had no options in release 0.1.0. Applications may pass it another argument, as in
- * `patterns.forEach(queue.bind, queue)` or `stored.then(message.ack.bind(message))`. Such an argument is ignored.
+ * Returns the abort signal in a call's options, and ignores an argument that is not an options object. Calls that had
+ * no options in release 0.1.0 may get such an argument, as in `patterns.forEach(queue.bind, queue)` or
+ * `stored.then(message.ack.bind(message))`.
  */
 export function signalOf(options: unknown): AbortSignal | undefined {
   const signal = isOptions(options) ? (options.signal as Partial<AbortSignal> | undefined) : undefined

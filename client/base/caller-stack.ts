@@ -11,7 +11,7 @@ import { MeshError } from '../../wire/errors.ts'
 /** Matches a V8 stack frame outside Node's internals. */
 const CALLER_FRAME = /^\s+at (?!.*node:internal)/
 
-/** The stacks that errors had before a caller was added. */
+/** The stack of each error before `throwWithCaller` appended a caller, so that it can be reused for another caller. */
 const originalStacks = new WeakMap<MeshError, string>()
 
 /** Throws the error with the awaiting functions in its stack. Pass it to `catch` of the caller's promise. */
@@ -34,11 +34,12 @@ export function throwWithCaller(error: unknown): never {
 }
 
 /**
- * Rejects a promise through its `resolve`, with the same effect as `throwWithCaller`. This is for the most frequent
- * calls, which should not pay for a second promise when they succeed.
+ * Rejects a promise by passing a rejected promise to its `resolve`, so that the error's stack lists the async functions
+ * that await it. Unlike `.catch(throwWithCaller)`, this costs frequent calls no second promise when they succeed.
  */
 export function rejectWithCaller(resolve: (rejected: Promise<never>) => void, error: unknown): void {
-  // The extra microtask lets `resolve` link the two promises before the error is thrown.
+  // V8 finds the awaiting callers only once `resolve` has chained the caller's promise to the rejected one. That takes
+  // a microtask, so the error is thrown one microtask later.
   const linked = Promise.resolve().then(() => error)
   resolve(linked.then(throwWithCaller))
 }

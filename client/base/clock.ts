@@ -7,11 +7,14 @@ import { TIMER_MS_MAX } from '../../wire/limits.ts'
 export interface Clock {
   /** Monotonic milliseconds. */
   now(): number
-  /** Milliseconds since 1970. Used only for the timestamps of requests and replies, and for the lag of groups. */
+  /**
+   * Milliseconds since 1970. Used only for the timestamps of requests, replies and broadcasts, and for the lag of
+   * stream groups.
+   */
   wallMs(): number
   /**
-   * Calls `callback` once after `ms`. The returned function cancels the timer. A `periodic` timer belongs to a check that
-   * repeats for ever; a virtual clock may postpone it while nothing else happens.
+   * Calls `callback` once after `ms`. The returned function cancels the timer. A `periodic` timer belongs to a check
+   * that repeats for ever; a virtual clock may postpone it while nothing else happens.
    */
   setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
   /** Only on a virtual clock: advances it by `ms`, and resolves when the due work is done. */

@@ -2,7 +2,9 @@
 import type { MeshError } from '../../wire/errors.ts'
 
 export class ClosedPromise {
-  /** For the SDK's own use. The application gets it through `observe`. */
+  /**
+   * The promise `closed`, for the SDK's own use. The application gets it through `observe`, which records its interest.
+   */
   readonly promise: Promise<void>
   /** Whether the application has asked for the promise, and so may be waiting for it. */
   isObserved = false

@@ -38,7 +38,7 @@ export class ConsoleLogger implements Logger {
     this.#log('error', message, fields)
   }
 
-  /** Writes the counts that have not been written yet. */
+  /** Logs how often each suppressed line was repeated, without waiting for the end of its suppression period. */
   flush(): void {
     this.#endLines(Number.POSITIVE_INFINITY)
   }

@@ -7,7 +7,7 @@ import type { Clock } from './clock.ts'
 
 export class Deadlines {
   readonly #clock: Clock
-  /** Fails everything that is due. Returns the earliest deadline that remains, or Infinity. */
+  /** The owner's callback that fails all overdue calls. It returns the earliest remaining deadline, or Infinity. */
   readonly #expire: (nowMs: number) => number
   #earliestMs = Number.POSITIVE_INFINITY
   #cancel = () => {}

@@ -1,6 +1,6 @@
 /**
- * Words the error about a missing store or group. To the cluster a store is a stream and a group is a queue, so only the
- * client knows what the application meant by a name that does not exist.
+ * Rewords the cluster's `NotFound` errors for stores and stream groups. To the cluster a store is a stream and a group
+ * is a queue, so only the client knows what the application meant by a name that does not exist.
  */
 
 /**
@@ -27,7 +27,8 @@ export class HandleKinds {
    */
   reword<Notice extends { readonly code?: string; readonly message?: string }>(notice: Notice): Notice {
     if (notice.code !== 'NotFound' || notice.message === undefined) return notice
-    // The error of a transaction begins with the number of its message.
+    // The text is searched for within the message, because a transaction's error begins with the failed message's
+    // number.
     return { ...notice, message: notice.message.replace(/there is no .*/, (text) => this.#texts.get(text) ?? text) }
   }
 

@@ -15,7 +15,8 @@ export interface Task {
   /** The number of `close` or `drain` calls that this task is awaiting. */
   waits: number
   /**
-   * True if the message went to a loop. A loop settles its messages explicitly, so the end of its body settles nothing.
+   * True if the message went to a `for await` loop and not to a handler. A loop settles its messages explicitly, so the
+   * end of its body settles nothing.
    */
   isLooped: boolean
   isOver: boolean
@@ -23,7 +24,10 @@ export interface Task {
   readonly trace: Trace | undefined
 }
 
-/** The number of open tasks that belong to a trace. While it is 0, a publish can skip the lookup of the context. */
+/**
+ * The number of messages being handled that carry a trace context. While it is 0, a publish has no trace to continue,
+ * and skips the lookup of the async context.
+ */
 let traced = 0
 
 /** Tracks the running handlers of one subscription, or of all responders, so that a close can wait for them. */
@@ -149,7 +153,10 @@ class SyncContext {
     return this.#current
   }
 
-  /** Sets the context for the next iteration of a loop, whose promise is resolved right after this call. */
+  /**
+   * Makes `current` the context for the one microtask in which a `for await` loop resumes with its next message. The
+   * promise that the loop awaits must be resolved right after this call.
+   */
   resumeWith(current: TaskContext): void {
     queueMicrotask(() => {
       this.#current = current
@@ -165,7 +172,7 @@ const hooks = process?.getBuiltinModule?.('node:async_hooks')
 const context = hooks === undefined ? undefined : new hooks.AsyncLocalStorage()
 const syncContext = new SyncContext()
 
-/** Calls a handler for its message. */
+/** Calls a handler with `task` as the async context, so that SDK calls in the handler know which message it handles. */
 export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: A): R {
   return (context ?? syncContext).run({ task, outer: undefined }, handler, argument)
 }
@@ -181,7 +188,8 @@ export class Loop implements TaskContext {
     this.task = undefined
     let outer = context?.getStore()
     for (let current = outer; current !== undefined; current = current.outer) if (current === this) return
-    // Code after a loop that has ended still has that loop's context.
+    // Code that follows a finished loop still runs in that loop's async context. Finished loops are skipped, so that
+    // consecutive loops do not form a growing chain of contexts.
     while (outer instanceof Loop && outer.#isOver) outer = outer.outer
     this.outer = outer
     context?.enterWith(this)
@@ -200,7 +208,7 @@ export class Loop implements TaskContext {
   }
 }
 
-/** The open tasks on whose behalf the current code runs, innermost first. */
+/** Returns the tasks of the unfinished handlers and loop bodies within which the current code runs, innermost first. */
 export function callers(): Task[] {
   const tasks: Task[] = []
   for (let current = (context ?? syncContext).getStore(); current !== undefined; current = current.outer) {
@@ -215,10 +223,9 @@ export function callersTrace(): Trace | undefined {
 }
 
 /**
- * Waits for `closing`, which closes the subscriptions or responders whose handlers `all` tracks. If the caller is a
- * handler itself, waiting for every handler would deadlock. So it waits only for the handlers that are not awaiting a
- * close. If only handlers that await a close are left, it resolves with `early`, and `closing` continues in the
- * background.
+ * Waits for `closing`, the promise of a close or drain of the subscriptions or responders whose handlers `all` tracks.
+ * A caller that is itself a handler would deadlock if it waited for every handler. So once all remaining handlers await
+ * a close, this resolves with the substitute result `early`, and `closing` continues in the background.
  */
 export function closedFor<T>(closing: Promise<T>, all: readonly Tasks[], early: T): Promise<T> {
   const waiting = callers()

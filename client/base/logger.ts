@@ -25,7 +25,7 @@ export function guarded(given: Logger): Logger {
     (level: keyof Logger) =>
     (message: string, fields?: Readonly<Record<string, unknown>>): void => {
       try {
-        // Without fields the logger gets one argument, since `console` would print a second one.
+        // Absent fields are not passed as a second argument, since `console` would print `undefined` after the message.
         if (fields === undefined) logger[level](message)
         else logger[level](message, fields)
       } catch {

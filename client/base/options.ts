@@ -54,11 +54,14 @@ export interface ConnectOptions {
     | false
     | undefined
   /**
-   * The maximum number of bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with `Overloaded`, and
-   * `publishBatch` waits. Default 64 MiB.
+   * The maximum number of bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with
+   * `Overloaded`, and `publishBatch` waits. Default 64 MiB.
    */
   readonly maxBufferedBytes?: number | undefined
-  /** The maximum number of publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
+  /**
+   * The maximum number of publishes that are sent and have no outcome yet. Further ones wait in the client. Default
+   * 16,384.
+   */
   readonly maxInFlight?: number | undefined
   /**
    * The default of the publish option `requireQueue`. With `true` a message that reaches no queue or stream fails with
@@ -92,11 +95,11 @@ export interface Settings {
   readonly requireQueue: boolean
   readonly logger: Logger
   readonly telemetry: Telemetry | undefined
-  /** Writes the lines that the logger has only counted so far. */
+  /** Makes the default logger write how often it has suppressed each repeated line. Does nothing for other loggers. */
   readonly flushLogger: () => void
 }
 
-/** The default of `autoExtend.maxMs`, milliseconds. */
+/** For how long the client renews a message's lease by default (`autoExtend.maxMs`), milliseconds. */
 export const EXTEND_MAX_MS = 60 * 60_000
 
 const CONNECT_OPTIONS: readonly (keyof ConnectOptions)[] = [
@@ -180,7 +183,7 @@ function isList(given: readonly string[] | PartialConnectOptions | undefined): g
   return Array.isArray(given)
 }
 
-/** Accepts a Set as well as an array, as release 0.1.0 did. */
+/** Converts the option `servers` to a non-empty array. It accepts any iterable, such as a Set, as release 0.1.0 did. */
 function serversOf(given: string | Iterable<string>): string[] {
   const isIterable = typeof given === 'object' && Symbol.iterator in given
   const servers: unknown[] = isIterable ? [...given] : [given]
@@ -219,7 +222,7 @@ function userOf({ user, password, token }: PartialConnectOptions): Pick<Settings
 
 function loggerOf(given: Logger | false | undefined, clock: Pick<Clock, 'now'>) {
   if (given === false) return { logger: silentLogger, flushLogger: () => {} }
-  // null has always meant that no logger is given.
+  // `logger: null` selects the default logger, as in earlier releases.
   if (given !== undefined && given !== null) return { logger: guarded(given), flushLogger: () => {} }
   const logger = new ConsoleLogger(clock)
   return { logger: guarded(logger), flushLogger: () => logger.flush() }
@@ -252,7 +255,7 @@ export function rejectUnknown(
   known: readonly string[],
   position?: 'second' | 'third',
 ): void {
-  // `isUrgent && { timeoutMs: 100 }` gives false, 0 or an empty string if there are no options.
+  // Any falsy value counts as no options, because callers write `isUrgent && { timeoutMs: 100 }`.
   if (!options) return
   if (!isOptions(options)) {
     const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
@@ -292,7 +295,7 @@ export function shown(value: unknown): string {
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : kindOf(value)
 }
 
-/** A number above 0, or the default. Throws MeshError Validation. */
+/** Returns the option's value, or `byDefault` if it is undefined. Throws MeshError Validation unless it is above 0. */
 export function positive(name: string, value: number | undefined, byDefault: number): number {
   if (value === undefined) return byDefault
   if (typeof value !== 'number' || !(value > 0)) {
@@ -301,7 +304,9 @@ export function positive(name: string, value: number | undefined, byDefault: num
   return value
 }
 
-/** True or false, or the default. Throws MeshError Validation. */
+/**
+ * Returns the option's value, or `byDefault` if it is undefined. Throws MeshError Validation unless it is a boolean.
+ */
 export function flag(name: string, value: boolean | undefined, byDefault: boolean): boolean {
   if (value === undefined) return byDefault
   if (typeof value !== 'boolean') {
@@ -310,7 +315,10 @@ export function flag(name: string, value: boolean | undefined, byDefault: boolea
   return value
 }
 
-/** A whole number from 1 to `max`, or the default. Throws MeshError Validation. */
+/**
+ * Returns the option's value, or `byDefault` if it is undefined. Throws MeshError Validation unless it is a whole
+ * number from 1 to `max`.
+ */
 export function integer(name: string, value: number | undefined, byDefault: number, max: number): number {
   return value === undefined ? byDefault : wholeNumber(name, value, 1, max)
 }
@@ -334,10 +342,12 @@ export function delay(name: string, value: number, max: number = limits.delayMsM
   return Math.ceil(value)
 }
 
-/** Times before this one, in 1973, are mostly seconds by mistake. */
+/**
+ * The lowest number that is accepted as milliseconds since 1970 (a time in 1973). Lower ones are most likely seconds.
+ */
 const TIME_MS_MIN = 1e11
 
-/** A date, or milliseconds since 1970, as whole milliseconds. Throws MeshError Validation. */
+/** Converts an option that is a Date or milliseconds since 1970 to whole milliseconds. Throws MeshError Validation. */
 export function time(name: string, value: Date | number): number {
   const ms = typeof value === 'number' || isDate(value) ? new Date(Number(value)).getTime() : Number.NaN
   if (Number.isNaN(ms)) {
@@ -350,7 +360,7 @@ export function time(name: string, value: Date | number): number {
   return Math.max(0, ms)
 }
 
-/** `instanceof` would miss a date from another V8 context, such as that of a test runner. */
+/** Tests for a Date by its type tag. `instanceof` would miss one from another V8 context, such as a test runner's. */
 function isDate(value: unknown): value is Date {
   return Object.prototype.toString.call(value) === '[object Date]'
 }

@@ -60,7 +60,9 @@ function stackOf(thrown: unknown): string | undefined {
   return typeof stack === 'string' ? stack : undefined
 }
 
-/** Rebuilds the error for the requester, which gets it as `cause`. */
+/**
+ * Rebuilds the error that a responder's handler threw from its text, name and code. The requester gets it as `cause`.
+ */
 export function thrownError(text: string, { name, code }: ErrorDetails = {}): Error {
   const error = new Error(text)
   if (name !== undefined) error.name = name

@@ -15,7 +15,7 @@ export type Status =
   | { readonly type: 'connected'; readonly server: string; readonly node: string; readonly session: number }
   /** The connection to this server was lost. Pending calls keep waiting until their deadlines. */
   | { readonly type: 'disconnected'; readonly server: string; readonly error: MeshError }
-  /** The next attempt starts in `delayMs`. `error` says why the last one failed. */
+  /** The next attempt to connect starts in `delayMs`. `error` says why the last attempt failed. */
   | { readonly type: 'reconnecting'; readonly attempt: number; readonly delayMs: number; readonly error: MeshError }
   /**
    * The cluster has lost the session. Calls that were sent and had no outcome have failed with `SessionLost`.

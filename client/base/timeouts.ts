@@ -1,8 +1,10 @@
-/** Helpers for waiting. */
+/**
+ * Helpers that wait on the client's clock: for a delay, for a promise with a time limit, and for a caller to resume.
+ */
 import { aborted, onAbort } from './abort.ts'
 import type { Clock } from './clock.ts'
 
-/** Resolves after `ms`, or rejects with `Aborted` and this outcome as soon as the signal is aborted. */
+/** Resolves after `ms`. If the signal is aborted before, rejects at once with an `Aborted` error that has `outcome`. */
 export function sleep(
   clock: Clock,
   ms: number,
@@ -37,12 +39,15 @@ export function within(clock: Clock, ms: number, promise: Promise<unknown>): Pro
 }
 
 /**
- * The maximum number of microtasks that a result may need to pass through the caller's async functions. In a browser `defer` alone
- * is only one microtask.
+ * The number of microtasks that `afterCallerResumes` waits, so that a result can pass through the caller's nested async
+ * functions. `clock.defer` alone is not enough in a browser, where it is only one microtask.
  */
 const CALLER_STEPS = 10
 
-/** Resolves after the caller that awaits the current operation has resumed. */
+/**
+ * Resolves after the code that awaits the current SDK call has resumed. Consumers wait for this before their first
+ * delivery, so that the caller of `subscribe` or `consume` has its result by then.
+ */
 export async function afterCallerResumes(clock: Clock): Promise<void> {
   for (let i = 0; i < CALLER_STEPS; i++) await undefined
   await new Promise<void>((resolve) => clock.defer(resolve))

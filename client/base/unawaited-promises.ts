@@ -14,7 +14,7 @@ import type { Logger } from './logger.ts'
 class TrackedPromise<T> extends Promise<T> {
   isAwaited = false
 
-  /** Promises that are derived from this one are ordinary promises. */
+  /** Makes `then` return ordinary promises, so that only the promise that the SDK returned is tracked. */
   static override get [Symbol.species](): PromiseConstructor {
     return Promise
   }
@@ -41,7 +41,10 @@ interface Failure {
   readonly isCritical: boolean
 }
 
-/** Aggregates the failures of one event-loop turn, so that ten thousand failures of one kind become one log line. */
+/**
+ * Logs the rejections of SDK calls that the application has not awaited. The failures of one event-loop turn are
+ * aggregated, so that ten thousand failures of one kind become one log line.
+ */
 export class UnawaitedPromises {
   readonly #clock: Clock
   readonly #logger: Logger

@@ -36,7 +36,10 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   }
 }
 
-/** The text for a socket that never opened. A browser does not expose the cause. */
+/**
+ * Returns the close reason for a socket that never opened. It lists the likely causes, since a browser hides the real
+ * one.
+ */
 function neverOpened(): string {
   const origin = globalThis.location?.origin
   const page = origin === undefined ? 'this page' : `pages from ${origin}`

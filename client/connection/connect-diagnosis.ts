@@ -49,7 +49,7 @@ export function tlsProblem(error: Error & { readonly code?: string }): string | 
   return undefined
 }
 
-/** Explains a network error. Its code is used if it has no text. */
+/** Returns the text for a network error, with advice if it points to a wrong port or a TLS problem. */
 export function networkProblem(error: Error & { readonly code?: string }): string {
   const { code = '' } = error
   const text = errorText(error) || code || 'no connection'

@@ -2,9 +2,7 @@
  * Keeps the client connected to one of its servers, one socket after another. It performs the handshake, reconnects
  * over the server list with exponential backoff and full jitter, and hands the session over to another server before
  * the connected node stops. dialer.ts opens the sockets, and handover.ts carries out the handover. The connection
- * handles hello, welcome, goodbye, fault and heartbeat frames, and passes all others to the session.
- *
- * Only the server list and each server's last error outlive a socket.
+ * handles hello, welcome, goodbye, parted, fault and heartbeat frames, and passes all others to the session.
  */
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
@@ -24,22 +22,30 @@ import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
 import { shownServer } from './server-url.ts'
 import type { OpenSocket } from './socket.ts'
 
-/** Time from hello to welcome, milliseconds. An election fits into it. */
+/**
+ * How long the client waits for the node's `welcome` after its `hello`, milliseconds. It outlasts a leader election.
+ */
 const WELCOME_MS = 5_000
 /**
  * The timeout from hello to welcome while some servers have not been tried yet. It is shorter, so that a server that
  * accepts connections and never responds does not keep the client from the others.
  */
 const FIRST_WELCOME_MS = 2_000
-/** The timeout from hello to welcome for a login with a password. Verifying it is slow, and logins may be queued. */
+/**
+ * The timeout from hello to welcome for the client's first login with a password, milliseconds. It is long, because
+ * verifying a password is slow and logins may be queued.
+ */
 const PASSWORD_MS = 15_000
-/** A connection that lived shorter than this does not reset the count of failed attempts, milliseconds. */
+/** A connection must last this long to reset the reconnect backoff, milliseconds. */
 const STABLE_MS = 2_000
 /**
  * The shortest heartbeat interval that the client accepts, milliseconds. A shorter one would keep it permanently busy.
  */
 const HEARTBEAT_MS_MIN = 10
-/** Faults after which another attempt cannot help. */
+/**
+ * The error codes from a node at which the first `connect` gives up at once. After a successful attachment the client
+ * keeps reconnecting despite them.
+ */
 const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'LimitExceeded']
 /** The error codes with which a node rejects a frame that this client has sent. */
 const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
@@ -51,13 +57,18 @@ export interface ConnectionCallbacks {
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
   /**
-   * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away from.
-   * An error thrown here ends the socket, not the client.
+   * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away
+   * from. An error thrown here ends the socket, not the client.
    */
   receive(frame: Uint8Array, isPreviousNode: boolean): void
-  /** Pauses all sending. Calls `done` when the responses that only this attachment can give have arrived. */
+  /**
+   * Pauses all sending before the client leaves its node. Calls `done` when that node has confirmed all sent settles.
+   */
   pauseSending(done: () => void): void
-  /** Resumes sending. `wasHelloSent` is true if another node may have taken the session over. */
+  /**
+   * Resumes sending on the old socket after a failed handover. `wasHelloSent` is true if the other node got a hello,
+   * and so may have taken the session over.
+   */
   resumeSending(wasHelloSent: boolean): void
   /** Stops sending requests. Calls `done` when all requests that the client has sent or received have their replies. */
   drainRequests(done: () => void): void
@@ -69,7 +80,10 @@ export interface ConnectionCallbacks {
   detached(): void
   /** The session of the last hello no longer exists. The next hello opens a new one. */
   sessionLost(): void
-  /** Called at each refusal of a login that the cluster no longer accepts. The connection keeps trying. */
+  /**
+   * Called at each refusal of the client's login, once the refusals have lasted long enough for the login to count as
+   * revoked. The connection keeps trying.
+   */
   loginRevoked(error: MeshError): void
   /** The connection has given up, and makes no further attempt. */
   gaveUp(error: MeshError): void
@@ -84,7 +98,7 @@ export class Connection {
   readonly #feed: StatusFeed
   readonly #callbacks: ConnectionCallbacks
   #state: State = 'idle'
-  /** Opens the next socket. */
+  /** Opens a socket to the first server that responds. Defined only during an attempt to connect. */
   #dialer: Dialer | undefined
   /** The socket that is attached, or waits for its welcome. */
   #socket: ServerSocket | undefined
@@ -93,7 +107,7 @@ export class Connection {
   /** True if the node is stopping and no other server accepts the client. */
   #isLeaving = false
   #server = 0
-  /** Attempts since the last stable connection. */
+  /** The number of failed attempts to connect since the last stable connection. It determines the reconnect backoff. */
   #attempts = 0
   #everAttached = false
   #attachedMs = 0
@@ -154,14 +168,14 @@ export class Connection {
   }
 
   /**
-   * Calls back after the running code and before the next event. If the socket does not support that, returns false and
-   * never calls back.
+   * Runs `callback` when the current code has finished, before the event loop handles the next event, so that urgent
+   * frames need not wait for the end of the turn. Returns false and never calls it if the socket does not support that.
    */
   soon(callback: () => void): boolean {
     return this.#socket?.soon(callback) ?? false
   }
 
-  /** Why there is no connection. */
+  /** An error that explains why the client is not connected. It combines the last failure of each server. */
   get problem(): MeshError {
     return this.#serverErrors.problem
   }
@@ -214,7 +228,6 @@ export class Connection {
     this.#sendHello()
   }
 
-  /** The handlers for the client's current socket. */
   #socketCallbacks(): SocketCallbacks {
     return {
       onOpen: () => this.#sendHello(),
@@ -361,7 +374,8 @@ export class Connection {
   }
 
   /**
-   * Called when no other server accepts the client. It drains its pending calls, disconnects, and keeps reconnecting.
+   * Called when the connected node is stopping and no other server accepts the session. The client tells the node that
+   * it leaves, finishes its pending requests, disconnects, and then keeps reconnecting.
    */
   #handoverFailed(): void {
     this.#handover = undefined
@@ -406,7 +420,8 @@ export class Connection {
     this.#attempts += tried
     this.#server = (this.#server + tried) % servers.length
     const { initialMs, maxMs } = reconnect === false ? { initialMs: 0, maxMs: 0 } : reconnect
-    // After a stopping node the client tries the next server at once. It backs off only if all servers are stopping.
+    // If a node refused the client because it is stopping, the next server is tried at once. The client backs off only
+    // after each full round over the servers.
     const isAtOnce = error.code === 'Draining' && this.#attempts % servers.length !== 0
     // Full jitter: clients that lost the same node do not reconnect at the same moment.
     const delayMs = isAtOnce ? 0 : this.#clock.random() * Math.min(maxMs, initialMs * 2 ** round)
@@ -420,7 +435,10 @@ export class Connection {
     this.#callbacks.gaveUp(error)
   }
 
-  /** Picks the first of `count` servers at random, so that clients which connect together spread over them. */
+  /**
+   * Picks which of `count` servers to try first: a random one, so that clients which connect together spread over them,
+   * or the first one with `serverOrder: 'listed'`.
+   */
   #anyOf(count: number): number {
     return this.#settings.serverOrder === 'listed' ? 0 : Math.floor(this.#clock.random() * count)
   }

@@ -11,7 +11,8 @@ import type { Clock } from '../base/clock.ts'
 import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
 
 /**
- * After this time the next server is tried in parallel, milliseconds. TLS and the upgrade take up to four round trips.
+ * If a socket has not opened after this many milliseconds, the next server is tried in parallel. The time allows for
+ * the up to four round trips of TLS and the WebSocket upgrade.
  */
 const STAGGER_MS = 500
 /** How long a socket may take to open, milliseconds. */
@@ -20,7 +21,7 @@ const OPEN_MS = 5_000
 export interface DialerCallbacks {
   /** Starts to open a socket to one server. Throws MeshError if the address is invalid, which ends the dialling. */
   dial(server: number, callbacks: SocketCallbacks): ServerSocket
-  /** Called with the winning socket. All others are closed. */
+  /** Called with the first socket that has opened. The sockets to all other servers are already closed. */
   opened(socket: ServerSocket): void
   failed(server: number, error: MeshError): void
   /** Called when all `tried` servers have failed. `error` is the last one's error. */
@@ -42,7 +43,7 @@ export class Dialer {
   #tried = 0
   #cancelStagger = () => {}
 
-  /** `servers` are tried in this order. */
+  /** `servers` holds indexes into the client's list of servers, in the order in which they are tried. */
   constructor(servers: readonly number[], clock: Clock, callbacks: DialerCallbacks) {
     this.#servers = servers
     this.#clock = clock

@@ -3,7 +3,7 @@ import { FrameKind } from '../../wire/frame.ts'
 import type { Clock } from '../base/clock.ts'
 import type { ServerSocket } from './server-socket.ts'
 
-/** How long the client listens to the socket if the node does not close it, milliseconds. */
+/** How long the client keeps reading the old socket after a handover if its node does not close it, milliseconds. */
 const DRAIN_MS = 10_000
 /** Frames that concern only the socket on which they arrive. They are ignored on the old socket. */
 const SOCKET_FRAMES: readonly number[] = [

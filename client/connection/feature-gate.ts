@@ -10,9 +10,12 @@ import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { sleep } from '../base/timeouts.ts'
 
-/** Time between two polls while a call waits, milliseconds. */
+/** The interval at which the cluster's machine version is polled while a call waits for an upgrade, milliseconds. */
 const POLL_MS = 500
-/** Time between two polls while the client falls back to the older version, milliseconds. */
+/**
+ * The interval at which the cluster's machine version is polled while no call waits for an upgrade, but the client uses
+ * a fallback for a newer feature, milliseconds.
+ */
 const FALLBACK_POLL_MS = 30_000
 
 export interface FeatureGateContext {
@@ -28,7 +31,9 @@ interface WaitingCall {
 
 /** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
 export class FeatureGate {
-  /** Rejects with Unsupported at once instead of waiting for an upgrade. The command line sets this. */
+  /**
+   * If true, a call that needs a newer machine version rejects with Unsupported at once. The command line sets this.
+   */
   failsFast = false
   readonly #context: FeatureGateContext
   #inForce = FIRST_MACHINE_VERSION
@@ -61,14 +66,16 @@ export class FeatureGate {
     return false
   }
 
-  /** Records the version that a node has reported. The calls that waited for it continue in their order. */
+  /** Records the machine version that a node has reported. The calls that waited for it continue in their order. */
   learn(version: number): void {
     if (version <= this.#inForce) return
     this.#inForce = version
     for (const call of this.#waiting.keys()) if (call.version <= version) call.proceed()
   }
 
-  /** Resets the version after a lost session. The next session may belong to another cluster. */
+  /**
+   * Assumes the oldest machine version again after a lost session, since the next one may belong to another cluster.
+   */
   forget(): void {
     this.#inForce = FIRST_MACHINE_VERSION
   }
@@ -109,7 +116,7 @@ export class FeatureGate {
     return this.#waiting.size > 0
   }
 
-  /** Resolves when the calls that wait now have continued or failed. */
+  /** Resolves when all calls that are now waiting for a newer machine version have continued or failed. */
   async drained(): Promise<void> {
     await Promise.allSettled(this.#waiting.values())
   }

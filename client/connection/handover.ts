@@ -20,25 +20,30 @@ import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
 
-/** Time from the start of an attempt to its welcome, milliseconds. It is short, since the old node will stop soon. */
+/**
+ * How long one server has to open the socket and accept the session in a handover, milliseconds. It is short, since the
+ * old node will stop soon.
+ */
 const ATTEMPT_MS = 2_000
 /**
- * How long the client pauses for the old node's confirmations (step 2 above), milliseconds. If they take longer, for
- * example because of an election, the handover continues, and unconfirmed settles are resent.
+ * How long a handover waits for the old node to confirm the frames that it was sent, milliseconds. If that takes
+ * longer, for example because of an election, the handover continues, and unconfirmed settles are resent.
  */
 const PAUSE_MS_MAX = 1_000
 
 export interface HandoverCallbacks {
-  /** Opens a socket. May throw MeshError. */
+  /** Starts to open a socket to the server with this index. Throws MeshError if its address cannot be opened. */
   dial(server: number, socketCallbacks: SocketCallbacks): ServerSocket
-  /** Pauses all sending. Calls `done` when the responses that only the old node can give have arrived. */
+  /** Pauses all sending on the old socket. Calls `done` when the old node has confirmed all sent settles. */
   pauseSending(done: () => void): void
   /**
    * Resumes sending on the old socket after a failed attempt. If `wasHelloSent` is true, another node may have taken
    * the session over.
    */
   resumeSending(wasHelloSent: boolean): void
-  /** Sends `leave` on the old socket. */
+  /**
+   * Tells the old node that the client is leaving (`leave`). It replies with `parted` once it has accepted all frames.
+   */
   leave(): void
   hello(): Hello
   /** Called with the new socket and its `welcome` frame. From now on it is the client's socket. */
@@ -89,7 +94,10 @@ export class Handover {
     if (this.#stage === 'paused') this.#sendHello()
   }
 
-  /** Ends the handover, because the old socket is gone. Returns the new socket, if there is one. */
+  /**
+   * Ends the handover early, because the old socket is lost or the client closes. If a socket to another server is
+   * being set up, returns it with the stage that it has reached, and the caller takes it over.
+   */
   release(): { readonly socket: ServerSocket; readonly stage: Stage } | undefined {
     const { socket, stage } = { socket: this.#socket, stage: this.#stage }
     this.#servers.length = 0

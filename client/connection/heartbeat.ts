@@ -14,20 +14,19 @@ export class Heartbeat {
     this.#clock = clock
   }
 
-  /** Records that a frame has arrived. */
   received(): void {
     this.#hasReceived = true
   }
 
-  /** Records that a frame was sent. */
   sent(): void {
     this.#hasSent = true
   }
 
   /**
-   * Calls `beat` if nothing else was sent for half an interval, and `dead` if nothing has arrived for two and a half
-   * intervals. A large frame may take longer, so the bytes of an unfinished one count too. Ticks are counted, not time:
-   * after a stall of this process one tick fires, and then the frames that arrived meanwhile are read (trap 46).
+   * Starts the heartbeat timer. Calls `beat` if nothing was sent for half an interval, and `dead` if no bytes have
+   * arrived for two and a half intervals. Bytes count as well as frames, since a large frame may take longer than that.
+   * Silence is measured in timer ticks and not in time, so that a stall of this process does not make the node look
+   * dead: after the stall only one tick fires before the waiting frames are read (trap 46).
    */
   watch(
     intervalMs: number,

@@ -6,7 +6,10 @@
 import type { Clock } from '../base/clock.ts'
 import type { OpenSocket } from './socket.ts'
 
-/** A timer that is this late was held back by a browser, milliseconds. Any other timer fires by itself in a moment. */
+/**
+ * A timer that is overdue by this many milliseconds counts as throttled by the browser, and an incoming frame fires it.
+ * A timer that is less overdue will fire by itself in a moment.
+ */
 const LATE_MS = 1_000
 
 interface Timer {
@@ -18,7 +21,7 @@ export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
   readonly #clock: Clock
   readonly #timers = new Set<Timer>()
-  /** No timer is due before this time. */
+  /** A lower bound for the due times of all timers, so that most incoming frames need no scan for overdue ones. */
   #earliestMs = Number.POSITIVE_INFINITY
   #isWaking = false
 
@@ -77,8 +80,8 @@ export class HiddenTabClock implements Clock {
   }
 
   /**
-   * Fires one timer per turn, so that a timer that throws does not keep others from firing. The frames that have
-   * arrived are handled first, since a deadline may wait for one of them.
+   * Fires the timers that the browser has held back, one per event-loop turn, so that a timer that throws does not keep
+   * others from firing. Frames that have arrived are handled first, since they may answer a call that would time out.
    */
   #wake(): void {
     if (this.#isWaking || this.#clock.now() < this.#earliestMs + LATE_MS) return

@@ -15,7 +15,10 @@ export class LoginRefusals {
     this.#servers = servers
   }
 
-  /** Counts a refusal. Returns true if the grace period is over, and every server has been tried since it began. */
+  /**
+   * Counts one refusal of the client's login. Returns true if the login now counts as revoked: it has been refused for
+   * `GRACE_MS`, and more often than there are servers.
+   */
   add(nowMs: number): boolean {
     if (this.#count++ === 0) this.#firstMs = nowMs
     return this.#count > this.#servers && nowMs - this.#firstMs >= GRACE_MS

@@ -35,13 +35,12 @@ export class ServerSocket {
       })
     } catch (error) {
       if (error instanceof MeshError) throw error
-      // The platform's error may quote the address with its secrets.
+      // The platform's error may quote the address, so it becomes the `cause` only if the address contains no secrets.
       const cause = shown === url ? { cause: error } : {}
       throw new MeshError('Connection', `${shown} cannot be opened`, cause)
     }
   }
 
-  /** Replaces the callbacks. */
   setCallbacks(callbacks: SocketCallbacks): void {
     this.#callbacks = callbacks
   }
@@ -67,8 +66,8 @@ export class ServerSocket {
   }
 
   /**
-   * Calls back after the running code and before the next event. If the socket does not support that, returns false and
-   * never calls back.
+   * Runs `callback` when the current code has finished, before the event loop handles the next event, so that urgent
+   * frames need not wait for the end of the turn. Returns false and never calls it if the socket does not support that.
    */
   soon(callback: () => void): boolean {
     this.#socket.soon?.(callback)

@@ -1,7 +1,10 @@
 /** Parses the addresses of servers, and redacts their secrets. */
 import { MeshError } from '../../wire/errors.ts'
 
-/** The full address for clients. The path is /client unless the user gave another one. Throws MeshError Validation. */
+/**
+ * Returns the WebSocket URL for a server's address, with the path /client unless the address has another one. Throws
+ * MeshError Validation unless it is a ws:// or wss:// URL.
+ */
 export function clientUrl(server: string): string {
   const url = URL.canParse(server) ? new URL(server) : undefined
   if (url?.protocol !== 'ws:' && url?.protocol !== 'wss:') {
@@ -15,8 +18,8 @@ export function clientUrl(server: string): string {
 }
 
 /**
- * The address without its secrets, for errors, logs and statuses. A user and a password in the address are for a proxy
- * in front of the nodes (Basic authentication). The values of the query may be keys.
+ * Returns a server's address for errors, logs and statuses, without the parts that may be secret: the user and password
+ * (for Basic authentication at a proxy in front of the nodes), and the query string, which may hold API keys.
  */
 export function shownServer(server: string): string {
   const query = server.indexOf('?')

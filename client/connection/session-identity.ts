@@ -1,30 +1,36 @@
 /** The ids of the client's current session and attachment, from the last welcome. */
 
-/** The only Raft group of the cluster. Log frames, ids and confirms name it. */
+/** The id of the cluster's only Raft group. It is part of log frames, message ids and confirms. */
 export const GROUP = 0
 
 export class SessionIdentity {
   /** The number of the session; 0 if there is none. */
   session = 0
-  /** The epoch of the attachment. Log frames name it. */
+  /**
+   * The number of the session's current attachment to a node. Each log frame carries it, so that the cluster can
+   * recognize frames from an earlier attachment.
+   */
   epoch = 0
-  /** The number of the last connection that was opened for the session. It rises with each. */
+  /**
+   * Counts the connections that were opened for the session. Each hello carries it, so that newer ones can be told
+   * apart.
+   */
   connection = 0
 
   /**
-   * The prefix of message ids: the label of the cluster, if it has one, and the group. It never changes during a
-   * session, so a redelivered message keeps its id, whichever node delivers it.
+   * The prefix of message ids: the cluster's label, if it has one, and the id of the Raft group. It never changes
+   * during a session, so a redelivered message keeps its id, whichever node delivers it.
    */
   idPrefix = `${GROUP}-`
 
-  /** The id of a message. By default it is one that this session published. */
+  /** Builds a message's public id from its sequence number and its publisher's session, by default the current one. */
   messageId(sequence: number, session = this.session): string {
     return `${this.idPrefix}${session}-${sequence}`
   }
 
-  /** Records the fields of a welcome. `cluster` is the cluster's label. */
+  /** Records the session and epoch from the node's welcome. `cluster` is the label with which message ids begin. */
   attached(session: number, epoch: number, cluster: string | undefined): void {
-    // Nodes of release 0.1.0 send no label. The client then keeps its prefix.
+    // Nodes of release 0.1.0 send no cluster label, and the prefix of message ids then stays as it is.
     if (session !== this.session && typeof cluster === 'string') this.idPrefix = `${cluster}-${GROUP}-`
     this.session = session
     this.epoch = epoch

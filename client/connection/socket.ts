@@ -9,12 +9,15 @@ export interface Socket {
   readonly bytesRead?: number | undefined
   /** Sends a frame. Never throws, and does nothing after the close. The socket takes ownership of the bytes. */
   send(frame: Uint8Array): void
-  /** True if `send` keeps no reference to a frame of more than 1 KiB. The client then reuses the buffers of such frames. */
+  /**
+   * True if `send` keeps no reference to a frame of more than 1 KiB. The client then reuses the buffers of such frames.
+   */
   readonly copiesLargeFrames?: boolean
   /** Writes the batched frames. Only a socket that batches the frames of an event-loop turn has this method. */
   flush?(): void
   /**
-   * Calls back after the running code, and before the next event. Frames that the callback sends are written at once.
+   * Runs `callback` when the current code has finished, before the event loop handles the next event. Frames that the
+   * callback sends are written at once. The client uses it for frames that should not wait for the end of the turn.
    */
   soon?(callback: () => void): void
   /** Closes gracefully: pending frames are written first. `onClose` follows. */

@@ -10,7 +10,7 @@ import { httpProblem, networkProblem } from './connect-diagnosis.ts'
 import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 
-/** How long the node may take to answer a close, milliseconds. */
+/** How long the node may take to answer the WebSocket close before the socket is terminated, milliseconds. */
 const CLOSE_MS = 1_000
 
 export function openWebSocket(url: string, handlers: SocketHandlers, tls?: ClientTlsOptions): Socket {
@@ -19,7 +19,7 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     maxPayload: CLIENT_FRAME_BYTES_MAX,
     // An intermediate CA in `ca` is trusted without its root.
     ...(tls?.ca !== undefined && { allowPartialTrustChain: true }),
-    // The contents of PEM files may come as a Uint8Array, which Node accepts too.
+    // The cast is safe: the options of ws have no type for PEM contents in a Uint8Array, but Node accepts them.
     ...(tls as ClientOptions | undefined),
   })
   let net: NetSocket | undefined

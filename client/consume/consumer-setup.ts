@@ -46,7 +46,7 @@ export interface QueueInfo {
   readonly bindings: readonly string[]
 }
 
-/** The maximum number of attempts of a setup whose queue is deleted meanwhile. */
+/** How often a subscription's setup is attempted if its queue keeps being deleted between the setup's commands. */
 const ATTEMPTS_MAX = 5
 
 export class ConsumerSetup {
@@ -61,10 +61,13 @@ export class ConsumerSetup {
    */
   #declaration: Partial<Pick<QueueInfo, 'durable' | 'exclusive'>> | undefined
   #isCreated = false
-  /** Aborts the commands of the first setup. A later abort closes the subscription instead. */
+  /**
+   * The caller's abort signal, which applies to the commands of the first setup. It is undefined afterwards, since a
+   * later abort closes the subscription instead.
+   */
   #signal: AbortSignal | undefined
 
-  /** `onFailure` is called if the setup fails after a lost session. */
+  /** `onFailure` is called if the queue, consumer or binding cannot be created again after a lost session. */
   constructor(
     settings: SetupSettings,
     consumer: Consumer,
@@ -106,7 +109,7 @@ export class ConsumerSetup {
     return this.#isCreated
   }
 
-  /** Ends the consumer locally, without any command. */
+  /** Ends the consumer in this client and stops recreating it after lost sessions. Sends no command to the cluster. */
   abandon(error: MeshError): void {
     this.#resource.end()
     this.#endConsumer(error)
@@ -124,7 +127,7 @@ export class ConsumerSetup {
     if (isCreated) await this.#sendAll(commands, timeoutMs)
   }
 
-  /** Runs the setup. If the queue is deleted meanwhile, it is declared again. */
+  /** Creates the queue, the consumer and the binding. Starts over if the queue is deleted between these commands. */
   async #createOnce(): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -166,9 +169,9 @@ export class ConsumerSetup {
   }
 
   /**
-   * Creates the consumer. Commands that were unsent when a session was lost are sent under the next session, so a
-   * consumer that exists belongs to the current session. If its queue was lost with the previous session, `consume` is
-   * rejected, and the setup starts again.
+   * Sends the command `consume`, and registers the new consumer for its deliveries. If the session is lost before the
+   * command is sent, it is sent in the next session, so the consumer always belongs to the current one. If the queue
+   * was deleted with the lost session, the command is rejected, and the setup starts again.
    */
   async #consume(): Promise<void> {
     const { settings, timeout } = this.#consumer

@@ -33,7 +33,9 @@ export interface ConsumerSettings extends LeaseSettings {
 
 /** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
 export interface ConsumerCallbacks {
-  /** Buffers a delivery that has arrived. Without this method the consumer uses its own buffer. */
+  /**
+   * Puts an arrived delivery into the owner's buffer, to await dispatch. Without this method the consumer buffers it.
+   */
   buffer?(delivery: Delivery): void
   /** Called when a buffered message may have become available for dispatch. */
   ready(): void
@@ -41,11 +43,13 @@ export interface ConsumerCallbacks {
   lost(delivery: Delivery): void
   /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void
-  /** Reports the total number of deliveries of a receive. */
+  /** Called for a `queue.receive` with the number of messages that the cluster has assigned to it. */
   received?(count: number): void
   /** Called when the cluster has suspended the consumer. It gets no more messages until `resume` is called. */
   suspended?(): void
-  /** Called after a re-attachment. Deliveries that were assigned before it no longer arrive. */
+  /**
+   * Called after the session was attached again. Deliveries that were still in transit were requeued, and never arrive.
+   */
   attached?(): void
 }
 
@@ -66,13 +70,13 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #lastDelivery = 0
   #isAttached = false
   /**
-   * True after a re-attachment, until the cluster has confirmed that this client still holds its deliveries. Buffered
-   * messages are not dispatched meanwhile (invariant 2).
+   * True from a disconnect or a hello until the cluster has confirmed that this client still holds its deliveries.
+   * Buffered messages are not dispatched meanwhile, since the cluster may have requeued them.
    */
   #isUnconfirmed = false
   /**
-   * Rises whenever the cluster must confirm the held deliveries anew, so that the response to an earlier lease renewal
-   * is not mistaken for that confirmation.
+   * A counter that rises with each disconnect, hello and re-attachment. After a re-attachment, the response to a lease
+   * renewal confirms the held deliveries only if this counter has not changed since the renewal was sent.
    */
   #generation = 0
   /**
@@ -99,7 +103,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#incarnation
   }
 
-  /** The queue of the current incarnation. */
+  /** The name of the queue that the consumer reads. A private queue gets a new name after a lost session. */
   get queue(): string {
     return this.#queue
   }
@@ -108,7 +112,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#settles.idPrefix
   }
 
-  /** The highest delivery number of this incarnation so far. */
+  /**
+   * The number of the latest delivery that has arrived. Numbers restart at 1 when the cluster recreates the consumer.
+   */
   get lastDelivery(): number {
     return this.#lastDelivery
   }
@@ -127,7 +133,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#reportsStarts
   }
 
-  /** Whether the cluster has stopped delivering, because a delivery timed out or the buffer was returned. */
+  /**
+   * Whether the cluster has stopped delivering to this consumer until `resume` is called, because a delivery timed out
+   * or the client gave its buffered messages back.
+   */
   get isSuspended(): boolean {
     return this.#isSuspended
   }
@@ -148,7 +157,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Starts an incarnation. `visibilityTimeoutMs` is the queue's setting, which is sent if the application gave none.
+   * Resets the state for the consumer that the cluster has just created with the number `incarnation`. If the cluster's
+   * result has a `visibilityTimeoutMs`, that is the queue's setting, and replaces the client's default.
    */
   begin(incarnation: number, queue: string, visibilityTimeoutMs: unknown, reportsStarts = false): void {
     this.#reportsStarts = reportsStarts
@@ -163,8 +173,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * The dispatched deliveries that are still open, and those whose settles are unconfirmed. When the consumer is
-   * cancelled, all others are requeued without counting as an attempt.
+   * The ranges of delivery numbers that the application may have seen: dispatched deliveries that are still open, and
+   * those whose settles are unconfirmed. The command `cancel` lists them, and the cluster requeues all other deliveries
+   * without counting an attempt.
    */
   get touched(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
@@ -177,7 +188,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#open.values()
   }
 
-  /** Returns the next message to dispatch, if there is one. `waiting` must begin with a message of this consumer. */
+  /**
+   * Removes the next message from the buffer `waiting`, and marks it as dispatched. Returns undefined if there is none,
+   * if dispatching is paused, or if its lease must be renewed first. `waiting` must begin with a message of this
+   * consumer.
+   */
   take(waiting = this.#buffer): Delivery | undefined {
     if (this.#isUnconfirmed || this.#isStopped) return undefined
     const nowMs = this.#clock.now()
@@ -190,8 +205,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (!delivery.isOpen) continue
       this.#leases.onDispatch(delivery, nowMs)
       this.#dispatched++
-      // The cluster does not know the ids of messages. Reporting the start gives it the job's id, so that it can also
-      // record a result when the job ends by a timeout or a crash.
+      // For a queue that keeps job results, the start of the job is reported with the message's id. The state machine
+      // does not know ids otherwise, and needs this one to record a result if the job ends by a timeout or a crash.
       if (delivery.row.keepsResults === true)
         this.#settles.add(this.#reported(delivery, reportOf(delivery.row, ReportKind.started)))
       return delivery
@@ -215,12 +230,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  /** Handles the notice with the total number of deliveries, which only a receive gets. */
+  /** Handles the cluster's notice of how many messages it has assigned to a `queue.receive`. */
   received(count: number): void {
     this.#callbacks.received?.(count)
   }
 
-  /** Handles the notice that the cluster has suspended the consumer. */
   suspended(): void {
     this.#isSuspended = true
     this.#callbacks.suspended?.()
@@ -300,7 +314,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     delivery.isExpired = true
     delivery.abortSignal(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
     this.#callbacks.lost(delivery)
-    // The application may have settled the message meanwhile, from a listener of its abort signal or of the status.
+    // A listener of the abort signal or of `client.status()` may have settled the message during the calls above. Its
+    // subscription is notified only if it is still open.
     if (this.#open.get(delivery.number) === delivery) delivery.owner?.expired(delivery)
   }
 
@@ -309,7 +324,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#notifyIdle()
   }
 
-  /** Returns every delivery without a confirmed settle, for the hello that is sent now. */
+  /**
+   * Returns the ranges of delivery numbers that a hello lists as still held by this client: all deliveries without a
+   * confirmed settle. Also pauses dispatching, because the hello is about to be sent.
+   */
   held(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
     this.helloSent()
@@ -320,7 +338,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return mergeRanges([...rangesOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
-  /** Records that a hello was sent. It lists only the deliveries that have arrived so far. */
+  /**
+   * Pauses dispatching because a hello is being sent, and remembers the last delivery that the hello can list as held.
+   * The cluster requeues all later ones.
+   */
   helloSent(): void {
     this.#generation++
     this.#isUnconfirmed = true
@@ -334,7 +355,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#leases.pause()
   }
 
-  /** Handles the welcome. The cluster has requeued every delivery that the hello did not list. */
+  /**
+   * Called when the session is attached again. Marks the deliveries that arrived after the hello as lost, since the
+   * cluster has requeued them, and renews the leases of the others.
+   */
   attached(): void {
     const error = new MeshError('LeaseLost', 'the delivery arrived while the client was moving to another node')
     for (const delivery of this.#open.values()) {
@@ -345,8 +369,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Resumes the consumer on the current attachment, old or new, and renews the leases of its open deliveries. The
-   * cluster's response reports the deliveries that were requeued meanwhile as stale.
+   * Resumes the consumer after a re-attachment or a failed handover. It renews the leases of the open deliveries, and
+   * dispatches again once the cluster has responded, since the response names the deliveries that were requeued
+   * meanwhile.
    */
   revalidate(): void {
     this.#isAttached = true
@@ -367,7 +392,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     })
   }
 
-  /** Marks deliveries as lost that the cluster has reported as stale. */
+  /** Marks a range of deliveries as lost, because the cluster has reported that it had already requeued them. */
   stale(first: number, count: number): void {
     const error = timedOut()
     for (const delivery of this.#open.values()) {
@@ -385,7 +410,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#afterSettle()
   }
 
-  /** Ends the incarnation. All its open deliveries are lost. */
+  /**
+   * Resets this object because its consumer in the cluster is gone or being cancelled. All open deliveries are lost
+   * with `error`, and pending settles fail. `begin` can start it again.
+   */
   end(error: MeshError): void {
     for (const delivery of this.#open.values()) this.#lose(delivery, error)
     this.#buffer.clear()
@@ -402,13 +430,18 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#isStopped = true
   }
 
-  /** Whether any other subscriber is handling a message that this consumer delivered. */
+  /**
+   * Whether a subscription other than `owner` is handling a message of this consumer. Subscriptions of one client to
+   * the same queue can get each other's messages.
+   */
   isUsedByOthers(owner: DeliveryOwner): boolean {
     for (const { owner: each } of this.#open.values()) if (each !== undefined && each !== owner) return true
     return false
   }
 
-  /** Requeues the messages of a closed subscriber. */
+  /**
+   * Requeues the unsettled messages of a closed subscription. A message in a transaction waits for its outcome first.
+   */
   requeueAllOf(owner: DeliveryOwner, error: MeshError): void {
     for (const delivery of this.#open.values()) {
       if (delivery.owner !== owner) continue

@@ -21,9 +21,15 @@ import type { SettleSender } from './settle-sender.ts'
 
 /** The number of renewals within one visibility timeout. */
 const TICKS_PER_TIMEOUT = 3
-/** A renewal timer that fires after this many times its interval is late, and may be late again by any amount. */
+/**
+ * A tick of the renewal timer counts as late if it takes this many times its interval. Leases are then renewed for
+ * longer, since the next tick may be late by any amount.
+ */
 const LATE_FACTOR = 1.2
-/** The longest extension because of late ticks, milliseconds. Browsers fire the timers of hidden tabs once a minute. */
+/**
+ * The longest lease that is requested because the renewal timer fires late, milliseconds. It covers hidden browser
+ * tabs, whose timers fire only once a minute.
+ */
 const LATE_EXTENSION_MS_MAX = 120_000
 /** A message is dispatched only while this share of its lease is left, so that a renewal sent now arrives in time. */
 const REMAINING_SHARE_MIN = 1 / 4
@@ -39,7 +45,7 @@ export interface LeaseHolder {
   readonly incarnation: number | undefined
   /** The highest delivery number so far. */
   readonly lastDelivery: number
-  /** Whether the cluster accepts reports of started handlers. */
+  /** Whether the cluster accepts reports that a handler has started, by which it decides if a timeout is a failure. */
   readonly reportsStarts: boolean
   /** The deliveries that are neither settled nor lost, in order of number. */
   openDeliveries(): Iterable<Delivery>
@@ -59,7 +65,8 @@ export class LeaseRenewal {
   readonly #expiries: Deadlines
   #lastTickMs = 0
   /**
-   * The highest delivery number at the previous renewal tick. Later deliveries can wait one more tick for a renewal.
+   * The number of the latest delivery when the renewal timer last fired. Deliveries with higher numbers have just
+   * arrived, so their leases need no renewal until the following tick.
    */
   #tickMark = 0
   #cancelTick: (() => void) | undefined
@@ -74,7 +81,7 @@ export class LeaseRenewal {
     this.#expiries = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
 
-  /** Resets the state for a new incarnation, whose deliveries are numbered from 1. */
+  /** Resets the state when the cluster has created the consumer anew, which numbers its deliveries from 1 again. */
   begin(): void {
     this.#tickMark = 0
   }
@@ -93,7 +100,10 @@ export class LeaseRenewal {
     return confirmedUntilMs - nowMs >= this.#settings.visibilityTimeoutMs * REMAINING_SHARE_MIN
   }
 
-  /** Gives the handler a full visibility timeout from now on, however long the message was buffered. */
+  /**
+   * Records that a delivery is passed to its handler. If its lease is not renewed automatically, it is extended once,
+   * so that the handler has a full visibility timeout however long the message was buffered.
+   */
   onDispatch(delivery: Delivery, nowMs: number): void {
     const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
     delivery.dispatchedMs = nowMs
@@ -103,8 +113,8 @@ export class LeaseRenewal {
       }
       this.#expiries.add(delivery.requestedUntilMs)
     }
-    // The start of a redelivery is reported before its handler runs. A delivery without `lease` has no handler: it
-    // leaves the buffer only to be requeued.
+    // The start of a redelivery is reported before its handler runs, because a handler that blocks the event loop would
+    // prevent a later report, and its timeout would not count as a failure. A delivery without `lease` has no handler.
     if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
   }
 
@@ -188,8 +198,8 @@ export class LeaseRenewal {
   }
 
   /**
-   * An application may never settle a message of `receive`. One visibility timeout after its lease has expired, a late
-   * settle can no longer succeed, and the message need not stay in memory.
+   * Whether a message of `queue.receive` can be forgotten because the application has never settled it. That is so one
+   * visibility timeout after its lease has expired, when a late settle can no longer succeed.
    */
   #isAbandoned({ isExpired, owner, requestedUntilMs }: Delivery, nowMs: number): boolean {
     return isExpired && owner === undefined && nowMs > requestedUntilMs + this.#settings.visibilityTimeoutMs
@@ -207,7 +217,7 @@ export class LeaseRenewal {
     return true
   }
 
-  /** Returns the buffer to the queue if its oldest message has waited longer than a handler may take. */
+  /** Requeues all buffered messages if the oldest has waited for dispatch for longer than a handler may take. */
   #limitBuffering(nowMs: number): void {
     for (const delivery of this.#holder.openDeliveries()) {
       if (delivery.dispatchedMs !== undefined) continue
@@ -221,8 +231,8 @@ export class LeaseRenewal {
   }
 
   /**
-   * The settings that apply to a delivery. It may have been dispatched to a subscription other than that of its
-   * consumer.
+   * Returns the lease settings of the subscription that handles the delivery, or else those of its consumer. They can
+   * differ, since a message may be dispatched to another subscription of the same queue.
    */
   #settingsOf({ lease }: Delivery): LeaseSettings {
     return lease ?? this.#settings

@@ -54,7 +54,10 @@ export class Receives {
     this.#context = context
   }
 
-  /** This function is not `async`, so that invalid arguments are reported before anything is sent. */
+  /**
+   * Starts one `queue.receive`, and sends its command in the caller's event-loop turn. Invalid arguments reject the
+   * promise before anything is sent.
+   */
   receive(queue: string, schema: StandardSchema | undefined, options: ReceiveOptions): Promise<Message[]> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     try {
@@ -110,7 +113,7 @@ const RECEIVE_OPTIONS: readonly (keyof ReceiveOptions)[] = [
   'signal',
 ]
 
-/** Throws MeshError Validation. */
+/** Validates the arguments of `queue.receive`, and fills in the defaults. Throws MeshError Validation. */
 function readSettings(queue: string, schema: StandardSchema | undefined, given: ReceiveOptions | undefined): Settings {
   rejectUnknown('receive', given, RECEIVE_OPTIONS)
   const options = given ?? {}
@@ -131,7 +134,7 @@ function readSettings(queue: string, schema: StandardSchema | undefined, given: 
 }
 
 class Receive implements ConsumerCallbacks {
-  /** The result of the call. */
+  /** The promise that `queue.receive` returns to the application. */
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings
@@ -142,7 +145,9 @@ class Receive implements ConsumerCallbacks {
   readonly #deadlineMs: number
   readonly #cancelDeadline: () => void
   #unwatch = () => {}
-  /** The total number of deliveries; undefined until the cluster has reported it. */
+  /**
+   * The number of messages that the cluster has assigned to this receive; undefined until the cluster has reported it.
+   */
   #count: number | undefined
   /** True if no further deliveries will arrive, because a re-attachment has requeued those that were in transit. */
   #isTruncated = false
@@ -166,7 +171,8 @@ class Receive implements ConsumerCallbacks {
     const { signal } = settings
     if (signal === undefined) return
     this.#unwatch = onAbort(signal, () => {
-      // Before the consumer exists, the signal aborts the command, whose error says whether it was sent.
+      // An abort is handled here only once the consumer exists. Before that it rejects the pending `receive` command,
+      // whose error says whether the command was sent.
       if (this.#consumer.incarnation !== undefined) this.#fail(aborted(signal, 'unknown'))
     })
   }
@@ -217,9 +223,9 @@ class Receive implements ConsumerCallbacks {
   }
 
   /**
-   * Called when the consumer no longer exists in the cluster. A receive that has not returned yet is sent again, and
-   * fails then if its queue was deleted. The outcome of pending settles is unknown, since they may themselves have
-   * ended the consumer.
+   * Called when the cluster has ended this receive's consumer. If the call has not returned yet, its command is sent
+   * again, and fails if the queue was deleted. Pending settles fail with an unknown outcome, because the cluster also
+   * ends the consumer when it applies the last of them.
    */
   cancelled({ message }: MeshError): void {
     this.#endConsumer(new MeshError('LeaseLost', `the receive is over: ${message}`))
@@ -231,7 +237,8 @@ class Receive implements ConsumerCallbacks {
     const wasCreated = this.#consumer.incarnation !== undefined
     this.#endConsumer(error)
     if (this.#isAnswered) this.#onEnd()
-    // The receive is sent again only if its consumer existed. Otherwise its command is pending, and fails by itself.
+    // The `receive` command is sent again only if it had created a consumer. Otherwise it is still pending, and `send`
+    // repeats it if it fails with SessionLost.
     else if (wasCreated) this.send()
   }
 

@@ -9,7 +9,10 @@ export class SessionResource {
   readonly #createOnce: () => Promise<void>
   /** Called if the resource cannot be created again after a lost session. */
   readonly #onFailure: (error: MeshError) => void
-  /** The number of sessions lost so far. */
+  /**
+   * The number of sessions lost so far. A change shows that a session was lost during an attempt to create the
+   * resource.
+   */
   #losses = 0
   #isCreating = false
   #isOver = false

@@ -28,17 +28,20 @@ export interface Settle extends Settlement {
 
 /** The machine version that introduced the outcomes `failed` and `postponed`, and error texts in settles. */
 const FAILURES_VERSION = 4
-/** The machine version that introduced the name and the stack of an error. */
+/** The machine version from which a settle can carry the name and the stack trace of the handler's error. */
 const ERROR_DETAILS_VERSION = 5
 
 export interface SettleCallbacks {
   /** Reports deliveries that were no longer open when their settles reached the cluster. */
   stale(consumer: number, first: number, count: number): void
-  /** Returns the sequence up to which the client knows every outcome. Each settle frame carries it to the cluster. */
+  /**
+   * Returns the sequence number up to which the client knows the outcomes of its publishes and commands. Each settle
+   * frame carries it, so that the cluster can forget those outcomes.
+   */
   seen(): number
 }
 
-/** The bytes of an item in a frame, including the length field of its error. */
+/** The size of one item (a range of settles) in a settle frame, without the text of its error and its job report. */
 const ITEM_BYTES = 34
 
 /** A caller that waits for one settle. */
@@ -83,7 +86,7 @@ export class SettleSender {
     this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
   }
 
-  /** The prefix of message ids. */
+  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   get idPrefix(): string {
     return this.#context.identity.idPrefix
   }
@@ -135,15 +138,15 @@ export class SettleSender {
   }
 
   /**
-   * Adds a settle that carries a job report. It needs no downgrade for older machine versions, because only a cluster
-   * that supports reports asks for them.
+   * Adds a settle that carries a job's start, progress or result. It needs no fallback for older machine versions,
+   * because only a cluster that supports job reports asks for them.
    */
   #addWithReport({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })
   }
 
-  /** Resumes a suspended consumer. */
+  /** Asks the cluster to deliver to a suspended consumer again. The request is an item in the next settle frame. */
   resume(consumer: number): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
@@ -191,13 +194,17 @@ export class SettleSender {
   }
 
   /**
-   * Sends an empty settle frame, to acknowledge outcomes (`seen`) when no other frame is due. Its response is ignored.
+   * Sends a settle frame without settles, only to tell the cluster which outcomes of publishes the client has seen, so
+   * that the cluster can forget them. The response is ignored.
    */
   sendSeen(send: (frame: Uint8Array) => void): void {
     send(this.#encode(++this.#lastTag, []))
   }
 
-  /** Handles the response to a frame. A duplicate response is ignored. */
+  /**
+   * Handles the cluster's confirmation of a settle frame. Once all frames of its flush are confirmed, the callers are
+   * resolved, or rejected with LeaseLost if their deliveries were no longer open. A duplicate confirmation is ignored.
+   */
   settled({ tag, stale }: SettledNotice): void {
     const frame = this.#frames.get(tag)
     if (frame === undefined) return
@@ -243,7 +250,10 @@ export class SettleSender {
     this.sessionLost(error)
   }
 
-  /** The ranges of settles of one consumer that are not confirmed. Their deliveries still count as held. */
+  /**
+   * Returns the ranges of a consumer's deliveries that the client has settled without a confirmation from the cluster
+   * yet. The client must still list them as held, or the cluster would requeue them.
+   */
   unconfirmed(consumer: number): [first: number, count: number][] {
     const ranges: [number, number][] = []
     const collect = (items: readonly SettleItem[]) => {
@@ -268,7 +278,10 @@ export class SettleSender {
     await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /** Downgrades a settle to the outcomes and fields of release 0.1.0 while the cluster runs that machine version. */
+  /**
+   * Returns the settle in a form that a cluster with a machine version before `FAILURES_VERSION` accepts, if the
+   * cluster runs one: without the error text, and with the closest outcome of release 0.1.0.
+   */
   #downgrade(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
@@ -303,7 +316,7 @@ export class SettleSender {
   }
 }
 
-/** The outcomes of release 0.1.0 that come closest to newer ones. */
+/** For each newer settle outcome, the closest one of release 0.1.0. It is sent while the cluster runs that release. */
 const fallbackOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
   [SettleOutcome.postponed]: SettleOutcome.released,
   [SettleOutcome.failed]: SettleOutcome.released,
@@ -333,9 +346,9 @@ function fail(waiter: Waiter, error: MeshError): void {
 }
 
 /**
- * Merges settles into as few items as possible, since concurrent handlers finish in any order. Extensions come first: a
- * delivery that is extended and settled in one flush was extended first. Shorter extensions come before longer ones, so
- * that the longest counts.
+ * Sorts the pending settles, and merges those of consecutive deliveries into ranges, since concurrent handlers finish
+ * in any order. Lease extensions are sorted first, because they must be applied before a delivery is settled. Shorter
+ * extensions precede longer ones, so that the longest takes effect.
  */
 function merge(items: Mutable<SettleItem>[]): SettleItem[] {
   items.sort(

@@ -18,7 +18,7 @@ export interface ReceivedMessage {
   readonly receipt: ReceivedRow
 }
 
-/** The SQS receives of a session that still wait for frames. */
+/** The session's pending SQS receives, which wait for their deliveries and receipts to arrive from the node. */
 export class SqsReceives {
   readonly #context: SessionContext
   readonly #pending = new Map<number, SqsReceive>()
@@ -51,8 +51,8 @@ export class SqsReceives {
   }
 
   /**
-   * Ends all receives, since their frames may be lost. They fail with `error` if it is given, and otherwise return the
-   * messages that have arrived.
+   * Ends all pending SQS receives, because frames that were sent to them may have been lost. They fail with `error` if
+   * it is given, and otherwise return the messages that have arrived.
    */
   endAll(error?: MeshError): void {
     for (const receive of [...this.#pending.values()]) receive.end(error)
@@ -62,8 +62,9 @@ export class SqsReceives {
 class SqsReceive {
   readonly result: Promise<ReceivedMessage[] | MeshError>
   /**
-   * True if the receive has a `requestId`. A repeated request may have handed the same deliveries to another caller, so
-   * such deliveries are never given back.
+   * True if the receive has a `requestId`, with which an SQS client can repeat it and get the same deliveries. An
+   * abandoned receive then does not requeue its deliveries, since a repetition may have returned them to another
+   * caller.
    */
   readonly isRepeatable: boolean
   isAbandoned = false
@@ -109,8 +110,8 @@ class SqsReceive {
   }
 
   /**
-   * Cancels the wait. If the cluster has already assigned messages, their receipts arrive before the outcome of the
-   * `cancel` command.
+   * Stops the long poll, because the caller no longer waits. If the cluster has already assigned messages, their
+   * receipts arrive before the outcome of the `cancel` command, so the receive ends only after that outcome.
    */
   abandon(): void {
     if (this.isAbandoned) return
@@ -157,7 +158,8 @@ class SqsReceive {
   }
 
   /**
-   * Sends a command and ignores its failure, since a deadline in the cluster then has the same effect as the command.
+   * Sends a command that cancels the receive or returns its messages. A failure is ignored, since the end of the long
+   * poll or the visibility timeout then has the same effect.
    */
   async #send(command: ControlCommand): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs).catch(() => {})

@@ -5,9 +5,9 @@
 import type { Clock } from '../base/clock.ts'
 import type { Consumer } from './consumer.ts'
 
-/** Time between two checks, milliseconds. */
+/** The interval at which idle consumers are checked for being stalled, milliseconds. */
 const CHECK_MS = 30_000
-/** A consumer counts as stalled after this many consecutive failed checks. */
+/** A consumer counts as stalled after this many consecutive checks find it idle while its queue has ready messages. */
 const STRIKES_MAX = 2
 
 export interface WatchdogCallbacks {

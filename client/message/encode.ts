@@ -34,7 +34,10 @@ export function checkSize({ length }: Uint8Array, bytesMax: number = limits.mess
   throw new MeshError('PayloadTooLarge', `the message has ${length} bytes, above the limit of ${bytesMax}`)
 }
 
-/** The options that travel with the message. */
+/**
+ * Picks the options that are encoded with the body: the headers (with the trace context), `correlationId`, `replyTo`
+ * and `contentType`. Returns undefined if there are none.
+ */
 function pickProperties(options: MessageProperties, trace: Trace | undefined): MessageProperties | undefined {
   const given = options.headers ? checkedFields(options.headers) : undefined
   const all = trace === undefined ? given : withTrace(given, trace)
@@ -53,7 +56,10 @@ function pickProperties(options: MessageProperties, trace: Trace | undefined): M
   }
 }
 
-/** A content type applies only to bytes. Any other body keeps its type without one. */
+/**
+ * Throws MeshError Validation if `contentType` is invalid, or is given for a body that is not bytes. Other bodies need
+ * none, since they arrive as the value that was sent.
+ */
 function checkTyped(body: unknown, contentType: string): void {
   checkText('contentType', contentType)
   if (body instanceof Uint8Array) return

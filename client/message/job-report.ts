@@ -22,8 +22,9 @@ export function reportOf({ session, sequence }: IncomingDelivery, kind: ReportKi
 }
 
 /**
- * The report for a settlement that may end the job. Never throws: a value that cannot be sent is left out, and
- * `onOmitted` gets the reason.
+ * Builds the report with a job's result or error, for a settlement that may end the job. Returns undefined if the
+ * message is only requeued without a failure. Never throws: a value that cannot be sent is left out, and `onOmitted`
+ * gets the reason.
  */
 export function finalReport(
   row: IncomingDelivery,
@@ -46,7 +47,9 @@ export function finalReport(
   }
 }
 
-/** Sends one report at a time. Of the reports that are made meanwhile, only the latest follows. */
+/**
+ * Limits the rate of a job's progress reports. While one is unconfirmed, only the latest new one is kept to send next.
+ */
 export class ProgressSender {
   readonly #send: (report: JobReport) => Promise<void>
   #sending: Promise<void> | undefined
@@ -56,7 +59,9 @@ export class ProgressSender {
     this.#send = send
   }
 
-  /** Resolves when the cluster has this report or a later one. */
+  /**
+   * Sends a progress report, now or after the pending one. Resolves when the cluster has this report or a later one.
+   */
   add(report: JobReport): Promise<void> {
     if (this.#sending === undefined) return this.#start(report)
     const startNext = () => this.#start(this.#next!.report)

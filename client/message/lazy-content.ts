@@ -117,7 +117,7 @@ export abstract class LazyContent {
     return { ...fields, body: JSON.parse(JSON.stringify(body, jsonForm) ?? 'null') }
   }
 
-  /** For console.log in Node. */
+  /** Makes Node's `console.log` show the decoded body and properties, which it would omit because they are getters. */
   [Symbol.for('nodejs.util.inspect.custom')](
     depth: number,
     options: object,

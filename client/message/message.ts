@@ -143,11 +143,14 @@ export interface Message<T = unknown> {
    * with `Validation` for an invalid `ms`.
    */
   extend(ms: number, options?: CallOptions): Promise<void>
-  /** See `JobMessage`. Every message of the SDK has this method. It is optional for the messages that tests make up. */
+  /**
+   * Reports the progress of the job, as `JobMessage` describes. Every message of the SDK has this method. It is
+   * optional in this type, so that an application's tests can build messages without it.
+   */
   progress?(value: unknown): Promise<void>
 }
 
-/** A message as a handler gets it. */
+/** A message as a handler gets it: a `Message` whose method `progress` is always present. */
 export interface JobMessage<T = unknown> extends Message<T> {
   /**
    * Reports the progress of the job, which `queue.job` shows until this delivery ends. The value can be anything that a
@@ -177,18 +180,21 @@ export interface DeliveryOwner {
 
 /** What a delivery needs from the consumer that received it. */
 export interface DeliveryHolder {
-  /** Takes the first message of a buffer, which must begin with a message of this consumer. */
+  /**
+   * Removes the next message from the buffer `waiting` for dispatch, or returns undefined if none can be dispatched
+   * now. The buffer must begin with a message of this consumer.
+   */
   take(waiting: Deque<Delivery>): Delivery | undefined
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, settlement: Settlement): void
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
-  /** The prefix of message ids. */
+  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   readonly idPrefix: string
   settle(delivery: Delivery, settlement: Settlement): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
-  /** Sends a report, and leaves the delivery open. */
+  /** Sends a job's progress or result to the cluster, without settling the delivery. */
   report(delivery: Delivery, report: JobReport): Promise<void>
   /**
    * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
@@ -197,9 +203,12 @@ export interface DeliveryHolder {
   reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
-  /** The reference to the delivery in a transaction frame. */
+  /**
+   * Returns the numbers of the consumer and the delivery, by which a transaction frame names a delivery that it
+   * settles.
+   */
   ackOf(delivery: Delivery): DeliveryAck
-  /** Called when a transaction has acknowledged the message. */
+  /** Called when a transaction that acknowledges or rejects the delivery was applied. The consumer then forgets it. */
   settled(delivery: Delivery): void
   /** The backoff settings for a redelivery after a failure. */
   retryOf(delivery: Delivery): RetrySettings
@@ -226,14 +235,17 @@ const nothing = new Uint8Array(0)
 export class Delivery extends LazyContent implements JobMessage {
   readonly number: number
   readonly holder: DeliveryHolder
-  /** The message as it arrived. */
+  /** The fields of the delivery and the encoded message, as they arrived in the node's frame. */
   row: IncomingDelivery
   /** The subscription to which the message was dispatched. */
   owner: DeliveryOwner | undefined
   /** The lease settings of the subscription that got the message. If undefined, those of the consumer apply. */
   lease: LeaseSettings | undefined
   readonly #idPrefix: string
-  /** `enlisted`: the message is part of a transaction that has no outcome yet. */
+  /**
+   * `open`: the message can be settled. `enlisted`: it is part of a transaction that has no outcome yet. A MeshError:
+   * its lease is lost for that reason.
+   */
   #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
   /** The callbacks to run when the message's transaction has its outcome, or when the message is lost. */
   #afterTransaction: AfterTransaction[] = []
@@ -243,9 +255,12 @@ export class Delivery extends LazyContent implements JobMessage {
    * When the message was dispatched; undefined while it is buffered. All times of a delivery are by the client's clock.
    */
   dispatchedMs: number | undefined
-  /** The message's position in the order of arrival, over all consumers that this client has on the queue. */
+  /**
+   * Numbers the message in the order of arrival, over all consumers that this client has on the queue. It decides which
+   * buffered message is dispatched first if priority and key do not.
+   */
   arrival = 0
-  /** The lease is valid at least until this time. */
+  /** The time until which the cluster is known to keep the lease, by the client's clock. */
   confirmedUntilMs = 0
   /** The latest end of the lease that was requested, whether or not the cluster has confirmed it. */
   requestedUntilMs = 0
@@ -320,8 +335,9 @@ export class Delivery extends LazyContent implements JobMessage {
   }
 
   /**
-   * Whether the other message is dispatched first if both are buffered. Undefined for different keys of equal priority,
-   * which are dispatched in the order of arrival.
+   * Whether this message must be dispatched after `other` if both are buffered: it has a lower priority, or the same
+   * key and a later place in the queue. Undefined for different keys of equal priority, where the order of arrival
+   * decides.
    */
   isBehind(other: Delivery): boolean | undefined {
     const isSameKey = this.key !== undefined && this.key === other.key
@@ -336,7 +352,8 @@ export class Delivery extends LazyContent implements JobMessage {
   #isYoungerThan(other: Delivery): boolean {
     if (this.row.session === other.row.session) return this.row.sequence > other.row.sequence
     const isLater = this.number > other.number
-    // One consumer gets first attempts in the order of the queue.
+    // One consumer gets first attempts in the order of the queue. So the delivery numbers decide, unless the later
+    // delivery is a redelivery.
     if (this.holder === other.holder && (isLater ? this : other).attempt === 1) return isLater
     return this.row.wallMs > other.row.wallMs
   }
@@ -372,7 +389,7 @@ export class Delivery extends LazyContent implements JobMessage {
     return this.#attempt('progress', send, undefined)
   }
 
-  /** Settles the message with any outcome of the protocol. */
+  /** Settles the message with a settlement that the SDK or an adapter has built, which may have any `SettleOutcome`. */
   end(settlement: Settlement): Promise<void> {
     return this.#settle('settle', () => settlement, undefined)
   }
@@ -393,7 +410,10 @@ export class Delivery extends LazyContent implements JobMessage {
     return this.holder.ackOf(this)
   }
 
-  /** Records the transaction's outcome. After a `rejection` the message is open again. */
+  /**
+   * Records the outcome of the transaction that includes this message. The message is settled if the transaction was
+   * applied. After a `rejection` it can be settled again.
+   */
   decided(rejection: MeshError | undefined): void {
     if (this.#state !== 'enlisted') return
     this.#state = rejection === undefined ? 'settled' : 'open'
@@ -488,7 +508,7 @@ export interface RequestReplyFields {
   readonly bytes: Uint8Array
 }
 
-/** A request or a reply. It was never in a queue, so there is nothing to settle. */
+/** A request, a reply or a broadcast. It was never in a queue, so there is nothing to settle. */
 export class RequestReplyMessage extends LazyContent implements JobMessage {
   readonly id: string
   readonly topic: string

@@ -50,7 +50,10 @@ export function checkSchema(call: string, schema: unknown): void {
   throw new MeshError('Validation', `${call} needs a schema with '~standard', such as those of zod, valibot or arktype`)
 }
 
-/** Validates a body. The error lists the invalid paths, and names the message as `subject`. */
+/**
+ * Validates a body with the schema, and never throws. For an invalid body the result has an error that begins with
+ * `subject`, a description of the message, and lists the paths of the invalid values.
+ */
 export function validateBody(
   schema: StandardSchema,
   body: unknown,

@@ -43,7 +43,7 @@ shareClass(RetryAfterError, 'RetryAfterError')
 
 export interface Settlement extends HandlerError {
   readonly outcome: SettleOutcome
-  /** The delay before the redelivery, milliseconds. */
+  /** The delay before the redelivery, or for a lease extension the length of the lease, milliseconds. */
   readonly ms: number
   /** For an acknowledgement: the result of the job. */
   readonly result?: unknown
@@ -108,7 +108,10 @@ export function exemptFromFailure(error: MeshError): void {
   exempt.add(error)
 }
 
-/** The settlement for a handler that threw this value. */
+/**
+ * Returns the settlement for a handler that threw: a dead letter for `PermanentError`, a redelivery that counts no
+ * failure for `RetryAfterError` and exempt errors, and otherwise a failed attempt with a backoff.
+ */
 export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Settlement {
   if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, ...handlerError(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
@@ -138,15 +141,15 @@ export function rejectSettlement(options: unknown): Settlement {
 }
 
 /**
- * Requeues the message with the queue's backoff. The client's backoff applies instead if the queue has no rule, or if
- * the subscription has its own `retry`.
+ * Builds the settlement of a failed attempt, which requeues the message with the queue's `retry` backoff. The client's
+ * backoff applies instead if the queue has no such setting, or if the subscription has its own `retry`.
  */
 function failure(attempt: number, retry: RetrySettings, error: HandlerError): Settlement {
   const outcome = retry.isOwnRetry ? SettleOutcome.released : SettleOutcome.failed
   return { outcome, ms: backoffMs(attempt, retry), ...error }
 }
 
-/** What the cluster stores of a thrown value. */
+/** Extracts the truncated text, the name and the stack trace of a thrown value, which are stored with the message. */
 export function handlerError(thrown: unknown): HandlerError {
   return { error: truncatedError(thrown), ...nameAndStackOf(thrown) }
 }
@@ -161,7 +164,9 @@ export interface RetrySettings {
   /** The backoff after the second failure, milliseconds. It doubles with each further failure. */
   readonly retryInitialMs: number
   readonly retryMaxMs: number
-  /** Whether the application set the backoff. It then overrides the queue's rule. */
+  /**
+   * Whether the application set the option `retry`. The client's backoff then overrides the queue's setting `retry`.
+   */
   readonly isOwnRetry: boolean
 }
 

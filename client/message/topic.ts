@@ -5,8 +5,8 @@ import { checkSchema, type StandardSchema } from './schema.ts'
 
 /**
  * A topic or a pattern with the type of its bodies, created by `topic()`. Handlers get a `T`. Publishers pass a
- * `Given`, which is another type only if the schema transforms values. In the same way a requester gets an `Answer`, and
- * a responder returns an `AnswerGiven`.
+ * `Given`, which is another type only if the schema transforms values. In the same way a requester gets an `Answer`,
+ * and a responder returns an `AnswerGiven`.
  */
 export interface Topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer> {
   /** The topic or pattern. */
@@ -22,7 +22,10 @@ export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, in
   ? Given
   : unknown
 
-/** The same type, but excluded from inference (like `NoInfer`), so that the topic alone determines `T`. */
+/**
+ * The type `T`, excluded from inference (like `NoInfer`). A call's body is then checked against the type of its topic,
+ * and cannot widen that type.
+ */
 export type Exactly<T> = [T][T extends unknown ? 0 : never]
 
 /**

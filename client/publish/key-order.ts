@@ -3,7 +3,7 @@
  * asynchronous, or the cluster is being upgraded. Messages with other keys, or without a key, do not wait for them.
  */
 
-/** The position of a call in the order of all waiting calls that share an ordering key with it. */
+/** The place of a waiting publish or transaction among all waiting calls that share an ordering key with it. */
 export interface Position {
   /** Resolves when all earlier calls with these keys were sent or have failed. Undefined: there are none. */
   readonly earlier: Promise<unknown> | undefined
@@ -20,7 +20,10 @@ export class KeyOrder {
     return key !== undefined && this.#waiting.has(key)
   }
 
-  /** Later calls with one of these keys wait until the position is released. */
+  /**
+   * Queues a call behind the waiting calls that share one of its ordering keys. Later calls with one of these keys wait
+   * until the call has released the returned position.
+   */
   reserve(keys: readonly string[]): Position {
     const pending = keys.flatMap((key) => this.#waiting.get(key) ?? [])
     const earlier = pending.length === 0 ? undefined : Promise.all(pending)
@@ -28,7 +31,8 @@ export class KeyOrder {
     const released = new Promise<void>((resolve) => {
       release = resolve
     })
-    // A call that fails early must not let later calls overtake those before it.
+    // Later calls wait for the earlier ones too. Otherwise they could overtake them if this call fails and is released
+    // early.
     const done = Promise.all([earlier, released]).then(() => {
       for (const key of keys) if (this.#waiting.get(key) === done) this.#waiting.delete(key)
     })

@@ -1,16 +1,25 @@
-/** A batch or a pipeline that waits for its outcome (wire/frames/batch.ts, pipeline.ts). Only protocol adapters send them. */
+/**
+ * A Kafka record batch (wire/frames/batch.ts) or a Redis pipeline (wire/frames/pipeline.ts) that waits for its outcome.
+ * Only protocol adapters send them.
+ */
 import type { MeshError } from '../../wire/errors.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { PendingCall, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
-/** Where and when the batch was stored. A batch that a producer has sent twice gets the result of its first copy. */
+/**
+ * The offset of a Kafka batch's first record, and the time when the batch was stored. A batch that a producer has sent
+ * twice gets the result of its first copy.
+ */
 export interface BatchAck {
   readonly offset: number
   readonly wallMs: number
 }
 
-/** A placeholder item for each message of a batch after the first. Only the first item reports the batch's outcome. */
+/**
+ * The sequencer needs one pending item for each message of a frame. This placeholder stands for every message of a
+ * batch but the first, whose item alone reports the batch's outcome.
+ */
 const FOLLOWER = {
   command: undefined,
   topic: '',

@@ -40,7 +40,7 @@ export type OnResult = (result: Result, isLate: boolean) => void
 
 /** An encoded message with its destination. */
 export interface Packed {
-  /** A topic, or one queue (wire/model/destination.ts). */
+  /** A topic, or an encoded name of another target, such as a queue or an exchange (wire/model/destination.ts). */
   readonly destination: string
   readonly bytes: Uint8Array
   readonly attributes: MessageAttributes | undefined

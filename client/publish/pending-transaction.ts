@@ -38,7 +38,10 @@ export interface TransactionContent {
   readonly decided: (rejection: MeshError | undefined) => void
 }
 
-/** Throws MeshError PayloadTooLarge if one frame cannot hold the transaction. */
+/**
+ * Builds the frame of a transaction from its messages and acknowledgements. Throws MeshError PayloadTooLarge if one
+ * frame cannot hold them.
+ */
 export function contentOf(
   messages: readonly Packed[],
   acks: readonly DeliveryAck[],
@@ -99,7 +102,8 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   applied(index: number, sequence: number, result: Result | undefined): void {
     this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
     if (result?.index !== undefined) this.#location = { index: result.index, position: result.position! }
-    // The cluster reports duplicates before the other messages, so the transaction resolves only once all have an id.
+    // The outcomes of deduplicated messages arrive before the confirmation of the others. So the transaction resolves
+    // only once every message has its id.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
     this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#location })
@@ -111,7 +115,10 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
     this.fail(error)
   }
 
-  /** Rejects the promise. Unless the transaction was never sent, the cluster may still apply it. */
+  /**
+   * Rejects the transaction's promise, as after a timeout or an abort. Its acknowledged messages can be settled again
+   * only if the error says `not-applied`. Otherwise the cluster may still apply the transaction.
+   */
   override fail(error: MeshError): void {
     if (error.outcome === 'not-applied') this.#decide(error)
     super.fail(error)

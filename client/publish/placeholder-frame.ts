@@ -1,13 +1,16 @@
 /**
- * Builds replacements for a log frame that the node will never accept. The sequences of that frame must still be used
- * up, so that later frames can follow without a gap.
+ * Builds replacements for a publish, transaction or command frame that the node has rejected. The sequence numbers of
+ * that frame must still be used up, because the cluster applies a session's frames only without gaps.
  */
 import { type FrameStamp, viewOf } from '../../wire/frame.ts'
 import { PublishFrameBuilder, readPublishFrame } from '../../wire/frames/publish.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
 
-/** A frame that uses up one sequence and has no effect, since the cluster rejects a message without a topic. */
+/**
+ * Builds a frame that uses up one sequence number and has no effect: the cluster rejects its message, which has no
+ * topic.
+ */
 export function emptyFrame(stamp: FrameStamp): Uint8Array {
   return frameOf('', encodeMessage(null, undefined), stamp)
 }

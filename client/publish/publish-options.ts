@@ -30,8 +30,8 @@ export interface MessageOptions {
   /** The message becomes ready only after this many milliseconds, up to a year. Excludes `deliverAt`. Default 0. */
   readonly delayMs?: number | undefined
   /**
-   * The message becomes ready at this time, up to a year ahead: a date, or milliseconds since 1970. The clocks of the
-   * cluster's nodes count. A time in the past means now. Excludes `delayMs`.
+   * The message becomes ready at this time, up to a year ahead: a date, or milliseconds since 1970. The time is
+   * measured by the clocks of the cluster's nodes. A time in the past means now. Excludes `delayMs`.
    */
   readonly deliverAt?: Date | number | undefined
   /**
@@ -40,8 +40,8 @@ export interface MessageOptions {
    */
   readonly ttlMs?: number | undefined
   /**
-   * With `true` the call fails with `Unroutable` if no queue or stream is bound to the topic. With `false` such a message is
-   * confirmed and discarded. Default: the client's `requireQueue`.
+   * With `true` the call fails with `Unroutable` if no queue or stream is bound to the topic. With `false` such a
+   * message is confirmed and discarded. Default: the client's `requireQueue`.
    */
   readonly requireQueue?: boolean | undefined
   /**
@@ -68,8 +68,9 @@ export interface PublishOptions extends MessageOptions {
 /** Options of `stream.append`. `priority` and `ttlMs` apply only in the queues that get the message too. */
 export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {
   /**
-   * The append fails with `Conflict` unless the last message with its `key` has this offset. `null`: unless the key has
-   * no message. The error's `offset` is the real one. Needs a stream with `keys`.
+   * Makes the append conditional: it fails with `Conflict` unless the last message with its `key` has this offset. With
+   * `null` it fails if the key has any message. The error's `offset` is that of the key's last message. Needs a stream
+   * with `keys`.
    */
   readonly expectedOffset?: number | null | undefined
 }

@@ -49,7 +49,10 @@ import type { SessionContext } from './session-context.ts'
 import { appendAttributes } from './stream-writes.ts'
 import { TopicCheckCache } from './topic-check-cache.ts'
 
-/** The share of the client's buffer that a batch may fill. The rest is for calls that fail if the buffer is full. */
+/**
+ * The share of `maxBufferedBytes` from which `publishBatch` and adapters' batches wait. The rest is left for single
+ * publishes, which fail if the buffer is full.
+ */
 const BATCH_SHARE = 0.5
 /** The memory that a pending message takes in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256
@@ -62,7 +65,10 @@ const TRANSACTIONS_VERSION = 4
 
 type Item = PublishItem | CommandItem | PendingTransaction | PendingBatch
 
-/** Waits before a message is sent. Resolves with the milliseconds that are left of `timeoutMs`. */
+/**
+ * Waits for a precondition of a publish, such as a newer machine version. Resolves with the milliseconds that are left
+ * of `timeoutMs`.
+ */
 type Wait = (timeoutMs: number, signal: AbortSignal | undefined) => Promise<number>
 
 export class Publisher {
@@ -94,9 +100,9 @@ export class Publisher {
   }
 
   /**
-   * Publishes to the topic `name`, or sends to the queue `name`. The body is encoded before any wait, because the caller
-   * may change it as soon as the call returns. This is the SDK's hottest path, so it is not `async` and allocates one
-   * promise.
+   * Publishes to the topic `name`, or sends to the queue `name`. The body is encoded before any wait, because the
+   * caller may change it as soon as the call returns. This is the SDK's hottest path, so it is not `async` and
+   * allocates one promise.
    */
   publish(
     call: 'publish' | 'send',
@@ -164,14 +170,17 @@ export class Publisher {
     }
   }
 
-  /** Sends an encoded message that names its stream. Throws Validation for an invalid timeout. */
+  /**
+   * Sends an encoded append or store write, whose attributes name its stream, once the cluster supports streams. Throws
+   * MeshError Validation for an invalid timeout.
+   */
   write(message: Packed, options: Pick<PublishOptions, 'timeoutMs' | 'signal'> | undefined): Promise<AppendAck> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
     return this.#submit(message, timeoutMs, options?.signal, false, undefined, wait) as Promise<AppendAck>
   }
 
-  /** Sends a message that is encoded already. */
+  /** Publishes a message that a protocol adapter has encoded. Only its destination and size are validated. */
   forward(message: Packed): Promise<PubAck> {
     try {
       this.#destinations.check(message.destination)
@@ -274,7 +283,10 @@ export class Publisher {
     await this.sequencer.barrier()
   }
 
-  /** Enqueues the message at once, unless a precondition is still pending. */
+  /**
+   * Passes a message to the sequencer: at once, or after it has waited for an asynchronous validator, a newer machine
+   * version, or an earlier message with the same key.
+   */
   #submit(
     message: Packed,
     timeoutMs: number,
@@ -315,7 +327,9 @@ export class Publisher {
   }
 
   /**
-   * Waits for the preconditions of an item, and reserves `charge` bytes meanwhile. Resolves with the milliseconds left.
+   * Waits until a publish or transaction may be sent: for its validator, for the machine version, and for `earlier`
+   * calls with the same key. Meanwhile `charge` bytes count against the buffer limit. Resolves with the rest of
+   * `timeoutMs`.
    */
   #wait(
     charge: number,
@@ -357,7 +371,7 @@ export class Publisher {
     return publishing
   }
 
-  /** Whether a batch must wait before its next message. */
+  /** Whether the publish buffer is so full that a batch must wait before it adds its next message. */
   get isBusy(): boolean {
     return this.#charged >= this.#settings.maxBufferedBytes * BATCH_SHARE
   }
@@ -407,7 +421,10 @@ export class Publisher {
     }
   }
 
-  /** Returns undefined if the cluster already supports every feature that the message uses. */
+  /**
+   * Returns a function that waits until the cluster supports the message's size and attributes, or undefined if it
+   * does.
+   */
   #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
     const untilSizeSupported = this.#untilSizeSupported(bytes)
     if (
@@ -421,7 +438,10 @@ export class Publisher {
     return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
   }
 
-  /** Returns undefined if this machine version is already in force. `feature` names the feature in the error. */
+  /**
+   * Returns a function that waits until the cluster runs this machine version, or undefined if it already does.
+   * `feature` names what needs the version, for the error at the deadline.
+   */
   #untilInForce(version: number, feature: string): Wait | undefined {
     if (this.#featureGate.isInForce(version)) return undefined
     return (timeoutMs, signal) => this.#featureGate.until(version, feature, timeoutMs, signal)

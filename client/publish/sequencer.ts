@@ -28,31 +28,35 @@ import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
 /**
- * The maximum number of bytes in frames without an outcome. It equals the leader's window to a follower. More would only
- * wait in the leader's memory, ahead of the messages of other clients.
+ * The maximum number of bytes in sent frames without an outcome. It equals what the leader may have in flight to one
+ * follower. More would only wait in the leader's memory, ahead of the messages of other clients.
  */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
-/** The most withdrawn items that may stay in the queue of unsent items. */
+/** The queue of unsent items is purged once it holds this many items whose calls have timed out or were aborted. */
 const WITHDRAWN_MAX = 1024
 
-/** A pending publish, transaction or control command. */
+/** A publish, transaction, adapter's batch or control command that waits to be sent, or waits for its outcome. */
 export interface Outgoing {
   readonly command: ControlCommand | undefined
   readonly topic: string
   /** The encoded message. Undefined once a frame holds it, or once the publish was withdrawn before it was sent. */
   message: Uint8Array | undefined
   readonly attributes: MessageAttributes | undefined
-  /** Only for a transaction: its own frame, until that is sent. */
+  /**
+   * Only for a transaction or an adapter's batch: the frame that it is sent in. Undefined once it is sent or withdrawn.
+   */
   builder?: PublishFrameBuilder | undefined
-  /** Only for a transaction: one item for each sequence number that its frame uses. */
+  /** Only for a transaction or an adapter's batch: one item for each sequence number that its frame uses. */
   readonly parts?: readonly Outgoing[]
   /** The bytes that the item counts against the client's buffer. */
   readonly charge: number
   readonly deadlineMs: number
   /** True once the item's promise is settled. */
   readonly isOver: boolean
-  /** The item's position among all items that were ever pushed. Only the sequencer writes it. */
+  /**
+   * Numbers the items in the order of the calls, so that `barrier` can tell which came before it. Set by the sequencer.
+   */
   ordinal: number
   /**
    * Reports the item's outcome. Without `error` it was applied. This may be called several times; only the first call
@@ -72,7 +76,10 @@ interface SentFrame {
   completed: number
 }
 
-/** Completes a range of appends from one outcome, which covers `count` messages with consecutive offsets. */
+/**
+ * Completes all but the first of several stream appends that share one outcome. The outcome covers `count` messages
+ * from `sequence` on, which got consecutive offsets.
+ */
 function completeAppends(
   { first, items }: SentFrame,
   sequence: number,
@@ -87,7 +94,10 @@ export class Sequencer {
   readonly #identity: SessionIdentity
   readonly #inFlightMax: number
   readonly #unsent = new Deque<Outgoing>()
-  /** The number of items that were withdrawn and are still in the queue of unsent items. It may be too high. */
+  /**
+   * The number of unsent items that have timed out or were aborted since `#unsent` was last purged. A flush may have
+   * dropped some of them already.
+   */
   #withdrawn = 0
   readonly #frames = new Deque<SentFrame>()
   #lastSequence = 0
@@ -101,20 +111,23 @@ export class Sequencer {
    * frames have their outcomes.
    */
   #isProbing = false
-  /** While probing: the one frame that was sent on this attachment. */
+  /** The frame that was resent alone on this attachment, to test whether it is the one that the node rejects. */
   #probe: SentFrame | undefined
   #pushed = 0
   /**
-   * The sequences whose outcomes the cluster retains until a frame acknowledges them (`seen`). They ascend, except for
-   * outcomes that arrived twice.
+   * The sequence numbers whose results or errors the cluster stores until the client reports that it has them, in a
+   * frame's field `seen`. They ascend, except for outcomes that arrived twice.
    */
   #retained: number[] = []
-  /** The number of outcomes since the sequence `#countedFrom`. */
+  /**
+   * The number of results and errors that have arrived since the sequence number `#countedFrom`. The cluster must store
+   * each of them, so a high count lowers the limit on items in flight.
+   */
   #outcomes = 0
   #countedFrom = 0
   /**
-   * Up to this sequence fewer messages may be in flight (`#window`), so that the cluster need not retain more outcomes
-   * for the session than its limit allows.
+   * Until this sequence number is sent, the limit on items in flight is lowered (see `#window`). It is set when many
+   * messages get a result or an error, since the cluster stores only a limited number of these for each session.
    */
   #limitedUntil = 0
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
@@ -135,8 +148,8 @@ export class Sequencer {
   }
 
   /**
-   * True while frames are sent one at a time. No other frame may be sent then, or the next rejection would be
-   * ambiguous.
+   * True while frames are resent one at a time, to find the one that the node has rejected. No other frame may be sent
+   * then, or the next rejection would be ambiguous.
    */
   get isProbing(): boolean {
     return this.#isProbing
@@ -148,7 +161,7 @@ export class Sequencer {
     return false
   }
 
-  /** Whether a frame holds the item, which has no outcome yet. */
+  /** Whether the item was sent, in a frame that still waits for outcomes. */
   isSent(item: Outgoing): boolean {
     for (const { items } of this.#frames) if (items.includes(item)) return true
     return false
@@ -167,7 +180,7 @@ export class Sequencer {
     return new Promise((resolve) => this.#onProgress.push(resolve))
   }
 
-  /** The client knows every outcome up to this sequence. */
+  /** The sequence number up to which the client has received the outcomes of all publishes and commands. */
   get seen(): number {
     const oldest = this.#frames.first
     return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.completed
@@ -181,8 +194,8 @@ export class Sequencer {
   }
 
   /**
-   * True if the cluster retains so many outcomes for this client that it may soon stop applying its frames. A frame
-   * must then acknowledge them.
+   * True if the cluster stores so many outcomes for this session that it may soon stop applying its frames. The client
+   * must then send a frame whose field `seen` lets the cluster forget them.
    */
   get owesSeen(): boolean {
     return this.#retained.length >= outcomeFlow.reportedFrom && this.#retained[0]! <= this.seen
@@ -239,7 +252,10 @@ export class Sequencer {
     this.#isProbing = true
   }
 
-  /** Confirms every publish up to `upTo`. Rejections among them were reported before. */
+  /**
+   * Resolves the publishes up to the sequence number `upTo` as stored. The node has reported any rejections among them
+   * earlier, so those calls have already failed.
+   */
   confirm(upTo: number): void {
     if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
     for (const frame of this.#frames) {
@@ -272,7 +288,8 @@ export class Sequencer {
     if (lastSequence > this.#lastSequence)
       throw new MeshError('Protocol', 'the node knows sequences that were never sent')
     for (const notice of outcomes) this.outcome(notice)
-    // Acknowledgements on the earlier attachment may have been lost. The cluster still retains exactly these outcomes.
+    // Frames that reported outcomes as `seen` may have been lost with the previous connection. So the list of outcomes
+    // that the cluster still stores is taken from the welcome.
     this.#retained = outcomes.map(({ sequence }) => sequence)
     for (const frame of this.#frames) if (frame.first <= lastSequence) this.#complete(frame, lastSequence)
     this.#trim()
@@ -297,7 +314,9 @@ export class Sequencer {
     this.#resolveBarriers()
   }
 
-  /** Resolves all barriers, since no further outcomes will arrive. */
+  /**
+   * Wakes all callers that wait for outcomes or buffer space, because the client is closed and no outcomes will arrive.
+   */
   end(): void {
     for (const { resolve } of this.#barriers.splice(0)) resolve()
     this.notifyProgress()
@@ -310,9 +329,9 @@ export class Sequencer {
   }
 
   /**
-   * The maximum number of items in flight. The cluster retains an outcome for each duplicate and each rejected message,
-   * up to a limit for each session. Messages beyond that limit would be written to the log without effect, and sent
-   * again.
+   * The maximum number of items in flight. It is `maxInFlight`, but after many duplicates or rejections at most the
+   * number of outcomes that the cluster stores for one session. Messages beyond that number would be written to the log
+   * without effect, and would have to be sent again.
    */
   get #window(): number {
     if (this.#lastSequence >= this.#limitedUntil) return this.#inFlightMax
@@ -336,8 +355,9 @@ export class Sequencer {
   }
 
   /**
-   * Replaces a frame that the node will never accept, and fails its call. A frame with several messages is first split
-   * into one frame for each.
+   * Replaces a frame that the node has rejected. A publish frame with several messages is split into one frame for
+   * each, so that only the bad message fails later. Otherwise its calls fail, and empty frames use up its sequence
+   * numbers.
    */
   #replace(frame: SentFrame, error: MeshError): void {
     const { first, items, isControl, isTransaction, bytes } = frame

@@ -17,7 +17,9 @@ export interface Problem {
 }
 
 export interface SessionContext {
-  /** Identifies the client in client/base/handler-context.ts. */
+  /**
+   * An object that identifies this client, so that `close` can tell whether one of the client's own handlers calls it.
+   */
   readonly client: object
   readonly identity: SessionIdentity
   readonly clock: Clock

@@ -1,4 +1,7 @@
-/** Encodes the messages that name their stream: appends, and writes to stores. All calls throw MeshError Validation. */
+/**
+ * Encodes stream appends and writes to key-value stores, which are messages whose attributes name their stream. The
+ * functions throw MeshError Validation for invalid arguments.
+ */
 import { MeshError } from '../../wire/errors.ts'
 import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import { EXPECTED_OFFSET_MAX, type KeyWrite, keyWriteOf, storeDestination } from '../../wire/model/stream.ts'
@@ -15,7 +18,10 @@ export interface SetOptions {
    * TTL.
    */
   readonly ttlMs?: number | undefined
-  /** The write fails with `Conflict` unless the value of the key has this revision. `null`: unless the key has no value. */
+  /**
+   * Makes the write conditional: it fails with `Conflict` unless the key's value has this revision. With `null` it
+   * fails if the key has any value.
+   */
   readonly ifRevision?: number | null | undefined
 }
 
@@ -44,7 +50,8 @@ export function storeWrite(
 }
 
 /**
- * Validates a key that a store may already have. That includes the empty key, from a message with an empty routing key.
+ * Validates a key to read or delete in a store. Unlike a key to set, it may be empty, because a message with an empty
+ * routing key can create such a key.
  */
 export function storedKeyOf(key: unknown): string {
   return key === '' ? '' : checkText('key', key)

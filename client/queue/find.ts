@@ -73,7 +73,8 @@ export async function findMessage(
       after = next
     } while (after !== undefined)
   }
-  // The queues are searched again, since a group may have read the message from its stream between the two searches.
+  // If no copy was found, the queues are searched again. A stream group may have moved the message from its stream into
+  // its queue after the queues were searched, and before the stream was.
   return resultOf(streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found)
 }
 
@@ -107,7 +108,7 @@ export function readId(id: unknown, prefix: string): { session: number; sequence
   return { session: Number(session), sequence: Number(sequence) }
 }
 
-/** Says what was given in place of an id, with advice for the usual mistakes. */
+/** Returns the end of the error text for a message id that is not a string: what was given, and how to correct it. */
 export function insteadOfId(given: unknown): string {
   const { id, then, dedupId } = Object(given) as Readonly<Record<string, unknown>>
   if (typeof then === 'function') return "not a Promise: await it, and pass the result's 'id'"

@@ -2,13 +2,16 @@
 import type { HeldMessage as Row } from '../../wire/frames/session.ts'
 import { integer, rejectUnknown } from '../base/options.ts'
 
-/** The maximum number of messages that a node returns for one query. */
+/** The highest `max` of `queue.inFlight`: a node lists no more messages than this for one query. */
 const MESSAGES_MAX = 1_000
 const MESSAGES_BY_DEFAULT = 100
 
 /** Options of `queue.inFlight`. */
 export interface InFlightOptions {
-  /** The maximum number of messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default 100. */
+  /**
+   * The maximum number of messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default
+   * 100.
+   */
   readonly max?: number | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -28,7 +31,7 @@ export interface HeldMessage {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** When the message was delivered. Undefined if that was before the cluster was upgraded. */
+  /** When the message was delivered. Undefined if the cluster still ran a release that did not record this time. */
   readonly since?: Date
   /** When the lease expires. The message is then redelivered, unless its consumer settles or extends it before. */
   readonly until: Date

@@ -14,13 +14,15 @@ import type { Body } from '../message/message.ts'
 import type { Session } from '../session.ts'
 import { readId } from './find.ts'
 
-/** The pause before a failed query is retried, milliseconds. */
+/** The pause before `queue.result` repeats its query after a retryable error, milliseconds. */
 const RETRY_MS = 250
 const LISTED_BY_DEFAULT = 20
 
 /** Options of `queue.result`. */
 export interface ResultOptions {
-  /** How long to wait for the job to end, in milliseconds; may be `Infinity`. Default: the client's `requestTimeoutMs`. */
+  /**
+   * How long to wait for the job to end, in milliseconds; may be `Infinity`. Default: the client's `requestTimeoutMs`.
+   */
   readonly timeoutMs?: number | undefined
   /** Aborts the call with `Aborted`. The job is not affected. */
   readonly signal?: AbortSignal | undefined
@@ -56,7 +58,7 @@ export interface Job<R = Body> {
   readonly errorName?: string
   /** The stack trace of that error, up to 4,096 characters. */
   readonly errorStack?: string
-  /** Set if the job had a result or an error that is not available, with the reason. */
+  /** Why the job's result or error is missing, if it had one that could not be stored or cannot be read. */
   readonly omitted?: 'too-large' | 'not-encodable' | 'disk-full' | 'unreadable'
 }
 
@@ -165,7 +167,10 @@ function jobOf({ session, sequence, state, attempt, wallMs, value, omitted }: Jo
   }
 }
 
-/** Keeps only the fields that are strings, since a client in another language may have stored any value. */
+/**
+ * Returns the text, name and stack trace of a failed job's stored error. Fields that are not strings are left out,
+ * since a client in another language may have stored any value.
+ */
 function errorIn({ error, errorName, errorStack }: HandlerError): Pick<Job, keyof HandlerError> {
   return Object.fromEntries(
     Object.entries({ error, errorName, errorStack }).filter(([, text]) => typeof text === 'string'),

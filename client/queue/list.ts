@@ -14,7 +14,10 @@ export interface ListOptions extends DeadLetterFilter {
    * delivery time. Default `ready`.
    */
   readonly state?: MessageState | undefined
-  /** The `next` of the previous page, which had the same `state` and filters. Default: the first page. */
+  /**
+   * The cursor to continue from: `next` of the previous page, which must have had the same `state` and filters.
+   * Default: the first page.
+   */
   readonly after?: string | undefined
   /** The maximum number of messages on the page, from 1 to 100. Default 20. */
   readonly max?: number | undefined

@@ -9,7 +9,7 @@ import { integer, rejectUnknown } from '../base/options.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 
-/** The maximum number of messages that a node returns for one query. */
+/** The highest `max` of `queue.peek`: a node returns no more messages than this for one query. */
 const PEEK_MESSAGES_MAX = 100
 
 /** Selects dead letters. */
@@ -22,7 +22,10 @@ export interface DeadLetterFilter {
 
 /** Options of `queue.peek`. */
 export interface PeekOptions extends DeadLetterFilter {
-  /** The maximum number of messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default 1. */
+  /**
+   * The maximum number of messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default
+   * 1.
+   */
   readonly max?: number | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -48,7 +51,7 @@ export type StoredMessage<T = unknown> = Pick<
   | 'deadLetters'
 >
 
-/** A row of the response to `peek`. */
+/** One message as the node sends it in its response to `queue.peek`. It has the same fields as a delivery. */
 export type IncomingStored = OutgoingDelivery
 
 export class Stored extends LazyContent implements StoredMessage {

@@ -317,17 +317,17 @@ export class Queue<T = Body, Given = T> {
    *
    * Rejects with `Remote` if the message was rejected or has reached `maxAttempts`; the handler's error is the `cause`.
    * Rejects with `ResultOmitted` if the job has completed and its value could not be stored, with `Timeout` if there is
-   * no result in time, and with `NotFound` if there is no such queue. Rejects with `NoResult` if the message has left the
-   * queue without a result, or if its result was deleted before the call.
+   * no result in time, and with `NotFound` if there is no such queue. Rejects with `NoResult` if the message has left
+   * the queue without a result, or if its result was deleted before the call.
    */
   async result<R = Body>(id: string, options?: ResultOptions): Promise<R> {
     return (await this.#jobs().result(id, options)) as R
   }
 
   /**
-   * Returns the progress of a running job or the outcome of one that has ended, without waiting. Undefined if the message
-   * is waiting in the queue, or if the queue has no result for it. The read is linearizable. Rejects with `NotFound` and
-   * `Precondition` like `result`.
+   * Returns the progress of a running job or the outcome of one that has ended, without waiting. Undefined if the
+   * message is waiting in the queue, or if the queue has no result for it. The read is linearizable. Rejects with
+   * `NotFound` and `Precondition` like `result`.
    */
   async job<R = Body>(id: string, options?: CallOptions): Promise<Job<R> | undefined> {
     return await this.#jobs().get(id, options)
@@ -384,7 +384,8 @@ export class Queue<T = Body, Given = T> {
   /**
    * Moves the messages that are now ready in this queue to the end of another one, in their order, and resolves with
    * their number. Delayed and in-flight messages stay, and so do the later messages of their keys. In the other queue
-   * attempts count from 0, and only that queue's `ttlMs` applies. It runs and rejects like `redrive`.
+   * the count of attempts starts anew, and only that queue's `ttlMs` applies. Like `redrive`, the move runs in the
+   * cluster, and it rejects with the same errors.
    */
   move(options: MoveOptions): Promise<number> {
     return move(this.name, options, this.#session, this.#settings.publishTimeoutMs)
@@ -413,7 +414,8 @@ export class Queue<T = Body, Given = T> {
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
     }
-    // In release 0.1.0, declaring an existing queue also compares the settings that the call omits, as their defaults.
+    // The cluster may still run release 0.1.0, which has only the command `declareQueue`. That command changes no
+    // settings. It fails if an existing queue differs, and compares omitted settings as their defaults.
     try {
       await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
     } catch (error) {
@@ -436,7 +438,7 @@ export class Queue<T = Body, Given = T> {
     await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, leftMs)
   }
 
-  /** Sends a query that needs a newer machine version. */
+  /** Sends a linearizable query about this queue, once the cluster's machine version supports it. */
   async #query(
     what: 'peek' | 'inFlight' | 'deadLetters',
     feature: string,
@@ -449,7 +451,7 @@ export class Queue<T = Body, Given = T> {
     return await requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
-  /** Sends a command that needs a newer machine version. */
+  /** Sends a command such as `pause` or `purge`, once the cluster's machine version supports it. */
   async #operate(feature: string, command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     checkQueueName(this.name)
     const { publishTimeoutMs } = this.#settings
@@ -460,7 +462,8 @@ export class Queue<T = Body, Given = T> {
   async #bind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
     checkPattern(pattern)
     if (signal?.aborted) throw aborted(signal, 'not-applied')
-    // The binding is recorded first, since messages may arrive through it before the command's outcome does.
+    // The client records its own binding before it sends the command. Messages may arrive through the binding before
+    // the command's outcome does, and must already be dispatched to the subscriptions.
     this.#session.ownBindings.add(this.name, pattern)
     await this.#command({ type: 'bind', queue: this.name, pattern }, signal)
   }

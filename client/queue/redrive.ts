@@ -105,7 +105,10 @@ function rateOf({ perSecond }: TransferOptions): Pick<TransferOptions, 'perSecon
   return perSecond === undefined ? {} : { perSecond: integer('perSecond', perSecond, 1, PER_SECOND_MAX) }
 }
 
-/** Resolves with the number of moved messages when all are moved. */
+/**
+ * Starts a redrive or a move in the cluster, and resolves with the number of moved messages when it has finished. An
+ * abort stops it in the cluster too.
+ */
 async function transfer(
   command: Extract<ControlCommand, { readonly type: 'redrive' | 'move' }>,
   { perSecond, onProgress, signal }: TransferOptions,
@@ -132,7 +135,7 @@ async function transfer(
   }
 }
 
-/** Resolves with the number of moved messages when the redrive is over. */
+/** Polls a running redrive or move, and reports its progress. Resolves with the number of moved messages at its end. */
 async function follow(
   queue: string,
   id: number,

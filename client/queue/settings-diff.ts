@@ -36,10 +36,10 @@ export async function withDifferences(
   }
   compare('durable', stats.durable, durable)
   compare('exclusive', stats.exclusive, exclusive)
-  // If no setting differs, the queue has been replaced since the rejection.
+  // If no setting differs, the queue was replaced after the declaration was rejected, so there is nothing to add.
   if (differences.length === 0) return rejection
   const { code, outcome, message } = rejection
-  // An exclusive queue may belong to another session, and the rejection says so.
+  // For an exclusive queue the cluster's error text is kept, because it may say that another session owns the queue.
   const subject = stats.exclusive ? `${message}: it` : `the queue '${queue}'`
   return new MeshError(code, `${subject} ${differences.join('; it ')}`, { outcome, cause: rejection })
 }

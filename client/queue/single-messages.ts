@@ -33,9 +33,12 @@ export interface SingleMessageOptions extends DeadLetterFilter {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The machine version that introduced these calls. */
+/** The machine version that introduced `list`, `get`, `remove`, `promote`, and `redrive` with `ids`. */
 const SINGLE_MESSAGES_VERSION = 5
-/** The maximum number of tries of `remove`. It tries again if the message changes its state between the two steps. */
+/**
+ * How often `queue.remove` tries to delete a message. It tries again if the message changes its state between the query
+ * that locates it and the command that deletes it.
+ */
 const REMOVE_TRIES_MAX = 100
 
 /** The options of `redrive` that apply to single messages. */
@@ -152,7 +155,10 @@ export class SingleMessageCall {
     await this.#session.machineVersion.until(SINGLE_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
   }
 
-  /** Returns the fields of the query that locates the message. */
+  /**
+   * Validates the arguments of a call on one message, and waits until the cluster supports such calls. Returns the
+   * fields of the query that locates the message.
+   */
   async #beginWith(
     call: string,
     selector: MessageSelector,
@@ -172,13 +178,14 @@ export class SingleMessageCall {
   }
 
   /**
-   * Locates messages in the queue. Throws Precondition if a dedupId names several of them. A dedupId must be the only
-   * reference in `fields`.
+   * Finds the messages that `fields.messages` names in the queue, or for a stream group in the unread part of its
+   * stream. A dedupId must be the only item of that list. Throws Precondition if several messages have that dedupId.
    */
   async #locate(fields: Fields, isOneEnough = false): Promise<readonly QueuedMessage[]> {
     let { messages: rows, isGroup } = await this.#search(fields, isOneEnough)
     if (isGroup && rows.length === 0) rows = (await this.#search({ ...fields, unread: true }, isOneEnough)).messages
-    // The queue is searched again, since the group may have read the message from its stream between the two searches.
+    // The queue is searched again, since the stream group may have moved the message from its stream into its queue
+    // after the queue was searched, and before the stream was.
     if (isGroup && rows.length === 0) rows = (await this.#search(fields, isOneEnough)).messages
     const [ref] = fields.messages as [MessageRef]
     const ids = new Set(rows.map((row) => this.#textOf(row)))
@@ -188,7 +195,10 @@ export class SingleMessageCall {
     throw new MeshError('Precondition', `${problem}; ${advice}`, { outcome: 'not-applied' })
   }
 
-  /** Joins the pages of one search. */
+  /**
+   * Sends the query `locate` page by page, and returns all matches. With `isOneEnough` it stops at the first page that
+   * has one.
+   */
   async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
     const messages: QueuedMessage[] = []
     for (let after: string | undefined; ; ) {
@@ -209,8 +219,8 @@ export class SingleMessageCall {
   }
 
   /**
-   * Applies a change to the located messages. Resolves with the number of changed messages, and the number of those
-   * whose target queue was full.
+   * Removes, promotes or redrives the located messages. Resolves with the number of changed messages (`count`), and the
+   * number that a redrive left in place because their target queue was full (`full`).
    */
   async #change(
     change: Pick<Change, 'type'>,
@@ -235,7 +245,7 @@ function idOf({ session, sequence }: MessageId): MessageId {
   return { session, sequence }
 }
 
-/** Splits a list into parts that one query or command can name. */
+/** Splits a list of messages into chunks of at most `limits.namedMessagesMax`, the limit for one query or command. */
 function* chunksOf<T>(items: readonly T[]): Generator<T[]> {
   for (let at = 0; at < items.length; at += limits.namedMessagesMax) yield items.slice(at, at + limits.namedMessagesMax)
 }

@@ -116,7 +116,7 @@ class Collector implements Transaction {
     this.#settings = settings
   }
 
-  /** Ignores an argument that is not an options object, as in `messages.forEach(tx.ack)`. */
+  /** Adds an acknowledgement. Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
   ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
     const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
     this.#acks.push(this.#enlist(message, 'acknowledges', settlement))
@@ -162,7 +162,9 @@ class Collector implements Transaction {
     this.#messages.push(storeWrite(nameOf(store), 'set', key, value, options))
   }
 
-  /** Sends what was collected. Throws PayloadTooLarge if one frame cannot hold it. */
+  /**
+   * Sends the collected messages and settlements as one transaction. Throws PayloadTooLarge if they exceed one frame.
+   */
   commit(options: TransactionOptions | undefined): Promise<TransactionResult> {
     this.#isClosed = true
     const messages = this.#messages.length

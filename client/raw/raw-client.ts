@@ -47,12 +47,18 @@ export class RawClient {
     return this.#session.publisher.forward({ destination, bytes, attributes })
   }
 
-  /** Sends a batch for one partition (wire/frames/batch.ts). Batches and commands keep the order of the calls. */
+  /**
+   * Sends a Kafka record batch for one partition (wire/frames/batch.ts). Batches and commands keep the order of the
+   * calls.
+   */
   sendBatch(builder: PublishFrameBuilder, timeoutMs: number): Promise<BatchAck> {
     return this.#session.publisher.sendBatch(builder, timeoutMs)
   }
 
-  /** Sends a pipeline (wire/frames/pipeline.ts). Its results go to the node that the client is connected to. */
+  /**
+   * Sends a frame of Redis operations (wire/frames/pipeline.ts), and resolves when it is applied. Its results are not
+   * returned here: the gateway of the client's node gets them as the effect `pipelineResult`.
+   */
   async sendPipeline(builder: PublishFrameBuilder): Promise<void> {
     await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs)
   }
@@ -68,7 +74,6 @@ export class RawClient {
     if (problem !== undefined) throw problem
   }
 
-  /** The id of the session. */
   get session(): number {
     return this.#context.identity.session
   }
@@ -83,7 +88,7 @@ export class RawClient {
     await this.#session.machineVersion.until(version, feature, this.#context.commandTimeoutMs)
   }
 
-  /** The start of the ids of the cluster's messages. */
+  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   get idPrefix(): string {
     return this.#session.settles.idPrefix
   }
@@ -124,8 +129,8 @@ export class RawClient {
   }
 
   /**
-   * Receives messages as detached deliveries. An abort ends the wait. The messages that were assigned by then are
-   * given back, unless the receive has a `requestId`: it then resolves with them.
+   * Receives messages for SQS, as deliveries that outlive this session. An abort ends the long poll. Messages that were
+   * assigned by then are requeued, unless the receive has a `requestId`: it then resolves with them.
    */
   sqsReceive(options: SqsReceiveOptions, signal: AbortSignal): Promise<ReceivedMessage[]> {
     return this.#session.sqsReceives.receive(options, signal)

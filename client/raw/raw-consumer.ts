@@ -19,7 +19,7 @@ export interface RawConsumeOptions {
   readonly prefetch: number
   /** Consumers with the same channel number share one prefetch limit, which the command `limitChannel` sets. */
   readonly channel?: number | undefined
-  /** The queue must have no other consumer. */
+  /** With true the consumer demands to be the only one of its queue, as an exclusive consumer in AMQP does. */
   readonly exclusive?: boolean
   /** Consumers with a higher priority get messages first. */
   readonly priority?: number
@@ -47,8 +47,8 @@ export interface RawConsumerContext extends ConsumerContext {
 }
 
 /**
- * The cluster requeues the messages soon after a session loses its connection, regardless of this timeout. So it can be
- * long, which makes lease renewals rare.
+ * The visibility timeout of an adapter's deliveries. It is the longest possible, which makes lease renewals rare. That
+ * is safe, because the cluster requeues the messages anyway soon after a session loses its connection.
  */
 const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
 
@@ -58,7 +58,10 @@ export class RawConsumer implements ConsumerCallbacks {
   readonly #context: RawConsumerContext
   readonly #consumer: Consumer
   readonly #callbacks: RawConsumerCallbacks
-  /** `cancelling`: the cluster may still assign messages. `cancelled`: it assigns none. */
+  /**
+   * `beginning`: the adapter does not have the consumer yet, so nothing is delivered. `cancelling`: `cancel` was sent,
+   * and the cluster may still assign messages. `cancelled`: messages are no longer passed to the adapter.
+   */
   #state: 'beginning' | 'open' | 'cancelling' | 'cancelled' | 'over' = 'beginning'
   #isDispatching = false
 
@@ -88,7 +91,7 @@ export class RawConsumer implements ConsumerCallbacks {
     const { prefetch } = this.#consumer.settings
     const onResult: OnResult = ({ consumer }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
-      // The caller has timed out, so this consumer's messages would have no receiver.
+      // The call has already timed out, so the new consumer is cancelled. Nobody would receive its messages.
       if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
       this.#consumer.begin(consumer, queue, undefined)
       this.#context.register(this.#consumer)
@@ -120,13 +123,14 @@ export class RawConsumer implements ConsumerCallbacks {
     const { incarnation, touched } = this.#consumer
     if (incarnation === undefined || this.#state === 'over') return
     this.#state = 'cancelled'
-    // Settlements of this event-loop turn are sent with the command, so the consumer must stay registered until then.
+    // The consumer is unregistered only after the command's outcome. Unregistering drops its pending settles, and those
+    // of this event-loop turn are not sent yet.
     await this.#command({ type: 'cancel', consumer: incarnation, touched })
     this.#unregister(new MeshError('Closed', 'the consumer is closed'))
   }
 
   ready(): void {
-    // An adapter that settles a message synchronously frees a prefetch slot, which re-enters this method.
+    // The flag prevents recursion: an adapter that settles a message within `deliver` causes another call of `ready`.
     if (this.#isDispatching || this.#state === 'beginning') return
     this.#isDispatching = true
     try {

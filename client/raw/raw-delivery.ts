@@ -45,7 +45,10 @@ export class RawDelivery {
     return this.row.message
   }
 
-  /** Frees the message's bytes after the adapter has forwarded them, however long the remote client takes to settle. */
+  /**
+   * Frees the message's bytes once the adapter has sent them to its client, so that they do not stay in memory until
+   * that client settles the message.
+   */
   passedOn(): void {
     this.#delivery.releaseBytes()
   }

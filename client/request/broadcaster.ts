@@ -31,15 +31,15 @@ const MESSAGE_BYTES = 256
 
 /** The options of `client.broadcast`. */
 export interface BroadcastOptions {
-  /** As for `publish`. */
+  /** Metadata beside the body. Values can have any type that a body can have. */
   readonly headers?: Readonly<Record<string, unknown>> | undefined
 }
 
 /** The options of `client.listen`. */
 export interface ListenOptions {
   /**
-   * Is called in place of messages that the listener has missed, because it was too slow or a connection was lost. `count`
-   * is the most that it can have missed, or undefined if that is not known. Default: a warning is logged.
+   * Is called in place of messages that the listener has missed, because it was too slow or a connection was lost.
+   * `count` is the most that it can have missed, or undefined if that is not known. Default: a warning is logged.
    */
   readonly onMissed?: ((count: number | undefined) => unknown) | undefined
   /** Closes the listener when it is aborted. */
@@ -48,7 +48,7 @@ export interface ListenOptions {
 
 /** The result of `client.listen`. */
 export interface Listener extends AsyncDisposable {
-  /** The pattern of its topics. */
+  /** The topic pattern that was passed to `listen`. */
   readonly pattern: string
   /**
    * Resolves when the listener is closed. Rejects if it could not be registered again after a reconnect, or if its
@@ -145,7 +145,9 @@ export class Broadcaster {
     })
   }
 
-  /** Sends the pending broadcasts and changes of listeners. Only allowed while attached. */
+  /**
+   * Sends the pending broadcasts, and the pending registrations and removals of listeners. Only allowed while attached.
+   */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#unsent.length === 0) return
     const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)
@@ -156,8 +158,8 @@ export class Broadcaster {
   }
 
   /**
-   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isPreviousNode` is true for
-   * the socket that the client is leaving, of which only the responses to sent broadcasts still count.
+   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isPreviousNode` is
+   * true for the socket that the client is leaving, of which only the responses to sent broadcasts still count.
    */
   heard(notices: readonly BroadcastNotice[], isPreviousNode: boolean): void {
     for (const notice of notices) {
@@ -213,7 +215,9 @@ function failure(code: 'Timeout' | 'Connection', text: string, { row, isSent }: 
   })
 }
 
-/** Calls the handler with one message at a time. */
+/**
+ * One listener of `client.listen`. It buffers the broadcasts that arrive, and passes them to the handler one at a time.
+ */
 class ActiveListener implements Listener {
   readonly pattern: string
   readonly outcome = new ClosedPromise()
@@ -224,7 +228,8 @@ class ActiveListener implements Listener {
   readonly #unregister: () => Promise<void>
   readonly #waiting = new Deque<{ readonly topic: string; readonly bytes: Uint8Array } | { missed: number }>()
   /**
-   * The last item of `#waiting`, if that item stands for missed messages. `missed` is NaN if their number is unknown.
+   * The last item of `#waiting`, if that item is a marker for missed broadcasts. Further misses are added to its count,
+   * which is NaN if their number is unknown.
    */
   #gap: { missed: number } | undefined
   #bytes = 0

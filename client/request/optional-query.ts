@@ -4,7 +4,8 @@ import type { Query } from '../../wire/frames/session.ts'
 import type { Requester } from './requester.ts'
 
 /**
- * Rejects with Unsupported if the connected node is of an older release. The cluster's machine version does not matter.
+ * Sends a query that older nodes do not know, and converts their Protocol error to Unsupported. Only the release of the
+ * connected node matters, not the cluster's machine version.
  */
 export async function optionalQuery(
   requests: Requester,

@@ -25,7 +25,10 @@ export class PermissionWatch {
   readonly #watched = new Set<Watched>()
   #cancelTimer = () => {}
 
-  /** `status` is undefined for a client without credentials, which has no permissions to lose. */
+  /**
+   * `status` queries the cluster status, which includes the user's permissions. It is undefined for a client without
+   * credentials, which has no permissions to lose.
+   */
   constructor(clock: Clock, status: StatusQuery | undefined) {
     this.#clock = clock
     this.#status = status

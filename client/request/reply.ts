@@ -1,4 +1,4 @@
-/** Replies with headers or a content type. */
+/** The function `reply`, with which a responder's handler adds headers or a content type to its reply. */
 import type { Headers } from '../../wire/message/message.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { rejectUnknown } from '../base/options.ts'
@@ -17,9 +17,9 @@ export interface ReplyOptions {
 export class Reply<T = unknown> {
   /** The body of the reply. */
   readonly body: T
-  /** See `ReplyOptions`. */
+  /** Metadata beside the body, which the requester finds in the reply's `headers`. */
   readonly headers: Headers | undefined
-  /** See `ReplyOptions`. */
+  /** The MIME type of the body, if that is bytes. */
   readonly contentType: string | undefined
 
   constructor(body: T, { headers, contentType }: ReplyOptions) {

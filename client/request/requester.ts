@@ -32,7 +32,10 @@ import { TopicCheckCache } from '../publish/topic-check-cache.ts'
 
 /** The most pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
-/** This many timed-out or aborted requests may always stay in the list of unsent requests before it is cleaned up. */
+/**
+ * The list of unsent requests is purged of timed-out and aborted ones when its length exceeds twice the number of
+ * pending calls by this margin.
+ */
 const UNSENT_OVER_MAX = 1024
 /**
  * This many requests are flushed before their event-loop turn ends, so that the node and the responders work while the
@@ -66,7 +69,7 @@ const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
   'timeoutMs',
 ]
 
-/** The most withdrawn requests that one frame names. */
+/** The maximum number of aborted requests that one request frame tells the node to forget. */
 const WITHDRAWN_AT_ONCE_MAX = 1_024
 const nothing = new Uint8Array(0)
 
@@ -86,15 +89,18 @@ export class Requester {
   readonly #deadlines: Deadlines
   readonly #topics = new TopicCheckCache(checkTopic)
   readonly #waiting = new SequenceMap<Waiting>()
-  /** Queries are read-only, so they are resent on each new attachment. */
+  /** The queries that have no response yet, by id. They are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
   /** The number of unsent requests at which they are flushed without waiting for the end of the event-loop turn. */
   #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
-  /** Requests that were aborted after they were sent. The next frame withdraws them, so the node can forget them. */
+  /**
+   * The numbers of requests that were aborted after they were sent. The next request frame tells the node to forget
+   * them.
+   */
   #withdrawn: number[] = []
-  /** True if no more requests or queries are sent on this attachment. */
+  /** True while the client is leaving a stopping node. New requests and queries then wait for the next attachment. */
   #isHeld = false
   #onDrained: (() => void)[] = []
   #lastNumber = 0
@@ -202,7 +208,7 @@ export class Requester {
     }
   }
 
-  /** Stops sending until the next attachment. */
+  /** Holds back new requests and queries until the next attachment, because the connected node is stopping. */
   hold(): void {
     this.#isHeld = true
   }
@@ -274,7 +280,8 @@ export class Requester {
   }
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
-    // If no other call is pending, the next events are unlikely to add calls to the batch. So the flush is urgent.
+    // If no other request or query is pending, more are unlikely to follow in this event-loop turn. So the frame is
+    // sent before the next event, and does not wait for the end of the turn.
     const deadlineMs = this.#context.scheduleFlush(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve) => {
@@ -302,8 +309,9 @@ export class Requester {
   }
 
   /**
-   * Prepends the withdrawn requests, so that the node has capacity for the new ones. A row without a topic and a
-   * timeout withdraws the request of its number. An older node rejects such rows, and the client ignores that.
+   * Prepends a row for each aborted request to a frame's requests, so that the node forgets those and has capacity for
+   * the new ones. Such a row has the request's number, an empty topic and no timeout. An older node rejects these rows,
+   * and the client ignores that.
    */
   #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
     if (this.#withdrawn.length === 0) return requests

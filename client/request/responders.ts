@@ -31,15 +31,19 @@ import type { PermissionWatch } from './permission-watch.ts'
 import { Reply } from './reply.ts'
 
 /**
- * The maximum number of requests that are handled at the same time. Further ones are rejected, so that their requesters fail fast.
+ * The maximum number of requests that are handled at the same time. Further ones are rejected, so that their requesters
+ * fail fast.
  */
 const RUNNING_MAX = 16_384
 const CLOSE_TIMEOUT_MS = 30_000
-/** The range of the random numbers for load balancing. It is far larger than the number of responders. */
+/**
+ * The exclusive upper bound of the random integers that pick a responder for a request. It is far larger than the
+ * number of responders, so that the choice has no noticeable bias.
+ */
 const DRAWS = 2 ** 30
 /** The size of the cache from topic to responders. A full cache is cleared. */
 const TOPICS_MAX = 1_024
-/** How long a closing responder waits for the result of `unlisten`, milliseconds. */
+/** How long a closing responder waits for the cluster to unregister it (the command `unlisten`), milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
 
 /** A request that is being answered. */
@@ -47,7 +51,7 @@ interface Running {
   readonly message: RequestReplyMessage
   readonly task: Task
   readonly pattern: string
-  /** Its index in `#running`. */
+  /** The request's index in the array `Responders.#running`, so that it can be removed without a search. */
   at: number
 }
 
@@ -57,9 +61,12 @@ export class Responders {
   #replies: ReplyItem[] = []
   /** Requests that are being answered, in no order. */
   readonly #running: Running[] = []
-  /** The same requests as tasks, for callers that wait until all are finished. */
+  /** Tracks the running handlers of all responders, so that `close` and `drain` can wait for them. */
   readonly tasks: Tasks
-  /** The responders of each topic. Topics without a responder are not remembered. */
+  /**
+   * Caches the responders whose patterns match each topic, with the state of their round robin. Topics without a
+   * responder are not cached.
+   */
   readonly #byTopic = new Map<string, ShuffledRoundRobin<Responder>>()
   #onDrained: (() => void)[] = []
   readonly #permissions: PermissionWatch
@@ -245,7 +252,8 @@ export class Responders {
   }
 
   #reply(item: ReplyItem): void {
-    // If no other request is being handled, no further reply can join this frame, so the flush is urgent.
+    // If no other request is being handled, no further reply can join this frame. So it is sent before the next event,
+    // and does not wait for the end of the event-loop turn.
     if (this.#replies.length === 0) this.#context.scheduleFlush(this.#running.length <= 1)
     this.#replies.push(item)
   }
@@ -283,7 +291,7 @@ class Responder implements Subscription {
   readonly handler: Handler
   readonly outcome = new ClosedPromise()
   readonly #responders: Responders
-  /** The number that the cluster gave the listener; undefined while the cluster has no such listener. */
+  /** The number under which the cluster has registered this responder; undefined while it is not registered. */
   listener: number | undefined
   readonly resource: SessionResource
   /** Aborts the command `listen` that first registers the responder. Undefined after that. */

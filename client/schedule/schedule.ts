@@ -28,7 +28,7 @@ export interface CronRule {
   readonly cron: string
   /** The IANA time zone of the expression, such as `Europe/Berlin`. Default `UTC`. */
   readonly timeZone?: string | undefined
-  /** Excluded by `cron`. */
+  /** Must be absent: a rule has either `cron` or `everyMs`. */
   readonly everyMs?: undefined
 }
 
@@ -36,9 +36,9 @@ export interface CronRule {
 export interface IntervalRule {
   /** The interval in milliseconds, from 100 to a year. The first run is one interval after the rule was set. */
   readonly everyMs: number
-  /** Excluded by `everyMs`. */
+  /** Must be absent: a rule has either `cron` or `everyMs`. */
   readonly cron?: undefined
-  /** Excluded by `everyMs`. */
+  /** Must be absent: a time zone applies only to a cron expression. */
   readonly timeZone?: undefined
 }
 
@@ -52,8 +52,8 @@ export interface ScheduleMessage<Given = unknown>
   /** The body, as in `publish`. Default: undefined. */
   readonly body?: Exactly<Given> | undefined
   /**
-   * Which runs are made up for if the cluster could not publish them in time: the `last` one, `all` (the latest 1,000),
-   * or `none`. Default `last`.
+   * Which runs are published late if the cluster could not publish them in time: only the `last` one, `all` (the latest
+   * 1,000), or `none`. Default `last`.
    */
   readonly missed?: MissedPolicy | undefined
 }
@@ -72,7 +72,7 @@ export interface Schedule {
   readonly topic?: string
   /** The queue that it sends to, unless it has a topic. */
   readonly queue?: string
-  /** Which missed runs are made up for. */
+  /** Which runs are published late if the cluster could not publish them in time: the `last` one, `all` or `none`. */
   readonly missed: MissedPolicy
   /** The priority of its messages. */
   readonly priority?: number
@@ -88,7 +88,7 @@ export interface Schedule {
   readonly lastRun?: { readonly scheduledFor: Date; readonly at: Date; readonly id: string }
   /** The number of runs so far, the skipped ones included. */
   readonly runs: number
-  /** The number of those runs whose message reached no queue or stream. */
+  /** The number of runs whose message reached no queue or stream. */
   readonly skipped: number
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }
@@ -125,7 +125,8 @@ export function readSchedule(
   const topic = given.topic === undefined ? undefined : partsOf(given.topic)
   const queue = given.queue === undefined ? undefined : Queue.partsOf(given.queue)
   const { priority, ttlMs } = attributesOf(given, false) ?? {}
-  // The message continues no trace: it outlives the caller, and the same call again must give the same bytes.
+  // The caller's trace context is not added to the message. The schedule outlives that trace, and repeating the call
+  // must give the same bytes, so that it changes nothing.
   const bytes = encodeChecked(body, given, undefined, limits.scheduleMessageBytesMax)
   const definition = {
     schedule: id,
