@@ -1,7 +1,7 @@
 /**
- * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides, schedules and users, without any message.
- * An import of definitions uses it to learn whether the cluster would reject a part, before it changes anything. The
- * real command handlers run, so no rule is written twice.
+ * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides,
+ * schedules and users, without any message. An import of definitions uses it to learn whether the cluster would reject
+ * a part, before it changes anything. The real command handlers run, so no rule is written twice.
  */
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
@@ -42,8 +42,8 @@ export class DryRun {
   }
 
   /**
-   * Copies the definitions, and yields after each row. The state may change between two rows. Like any change after the
-   * copy, that may make the result of the dry run wrong.
+   * Creates a dry run with a copy of the definitions, and yields after each copied object. Entries may be applied
+   * meanwhile. Like any change after the copy, they may make the result of the dry run wrong.
    */
   static *of(state: State, session: Session): Generator<undefined, DryRun> {
     const run = new DryRun(session)
@@ -66,7 +66,7 @@ export class DryRun {
 
   /** Applies a command in MessagePack to the copy. Returns why the cluster would reject it. */
   apply(command: Uint8Array): Rejection | undefined {
-    // The reader expects the header of a frame before the command, and does not look at it.
+    // `readFields` skips a frame header, which this bare command lacks. The negative start offset makes up for that.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
     const context = new ApplyContext(this.#copy, ++this.#copy.appliedIndex)
     context.frame = 0

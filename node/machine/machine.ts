@@ -135,7 +135,7 @@ export class Machine {
     }
   }
 
-  /** Machine time, milliseconds; never falls. */
+  /** The machine time as of the last applied entry, in milliseconds. It never decreases. */
   get timeMs(): number {
     return this.#state.timeMs
   }
@@ -174,8 +174,8 @@ export class Machine {
   }
 
   /**
-   * Returns a page of definitions, with the queues whose names come after `after`. The first page also has settings and
-   * users.
+   * Returns one page of the export of definitions: up to `most` queues whose names come after `after`. The first page
+   * also has the streams, exchanges, overrides and users. Schedules follow on pages of their own.
    */
   definitions(after: string, most: number): Definitions {
     return definitionsOf(this.#state, after, most)
@@ -195,8 +195,8 @@ export class Machine {
   }
 
   /**
-   * Copies the definitions for a dry run of the session's commands. Each call of `next` copies one row. Undefined if
-   * the session has ended.
+   * Returns a generator that copies the definitions, one object at a time, for a dry run of the session's commands.
+   * Undefined if the session has ended.
    */
   dryRun(id: number): Generator<undefined, DryRun> | undefined {
     const session = this.#state.sessions.get(id)
@@ -211,7 +211,10 @@ export class Machine {
     return hashState(this.#state)
   }
 
-  /** Captures the state in short steps, and returns the steps that compute the same hash. */
+  /**
+   * Like `stateHash`, without blocking the event loop: captures the state in short steps, and returns the steps that
+   * compute its hash.
+   */
   captureForHash(): Capturing<Hashing> {
     return captureForHash(this.#state)
   }
@@ -243,9 +246,9 @@ export class Machine {
 
   /**
    * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions
-   * end as if their clients had closed them, and the messages that they hold return to their queues. Detached deliveries
-   * stay, and open transactions are aborted. `index` becomes the index of the state, and must be far enough above the
-   * present one.
+   * end as if their clients had closed them, and the messages that they hold return to their queues. Detached
+   * deliveries stay, and open transactions are aborted. `index` becomes the index of the state, and must be far enough
+   * above the present one.
    */
   leaveCluster(index: number): void {
     const state = this.#state

@@ -24,7 +24,7 @@ import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
 import type { ApplyContext, TimerRules } from './state/apply-context.ts'
 import { State } from './state/state.ts'
 
-// The handlers of frames, the rules that machine.ts and apply/ call at fixed points, and read access for the views.
+// Re-exports for the core: the protocols' frame handlers, the hooks that machine.ts and apply/ call, and read access.
 export { applyProduce } from './kafka/produce.ts'
 export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
@@ -80,7 +80,7 @@ export function createState(): State {
   })
 }
 
-/** Ends what the protocols keep for the clients of this cluster, when the state moves to another one. */
+/** Removes the members of Kafka groups and the transactional producers, when the state moves to another cluster. */
 export function forgetProtocolClients(context: ApplyContext): void {
   removeAllMembers(context)
   forgetTransactionalIds(context)

@@ -20,8 +20,9 @@ export class Endpoints {
   }
 
   /**
-   * Adds or updates an endpoint. A known node keeps its number. A new node gets the number at the end of its name, or
-   * else 1, and the next free number if that one is in use.
+   * Adds or updates the address of a node's adapter, and gives the node a number that is unique for the protocol, such
+   * as Kafka's broker id. A known node keeps its number. A new node gets the number at the end of its name, or else 1,
+   * and the next free number if that one is in use.
    */
   advertise(advertised: Omit<StoredEndpoint, 'number'>): void {
     const known = this.#all.get(keyOf(advertised))

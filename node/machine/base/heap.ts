@@ -11,7 +11,7 @@ export interface Slots {
   readonly slots: number[]
 }
 
-/** Returns the accessor for entry `which` of the items' `slots`. */
+/** Returns an accessor that keeps each item's heap position in `item.slots[which]`. */
 export function slotsAt<T extends Slots>(which: number): Positions<T> {
   return {
     of: (item) => item.slots[which]!,

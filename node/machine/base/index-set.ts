@@ -10,7 +10,7 @@ const PAGE_WORDS = PAGE_BITS / 32
 export class IndexSet {
   readonly #pages = new Map<number, Uint32Array>()
   #size = 0
-  /** The page that was written last. The next index is mostly on the same page. */
+  /** The page of the bitmap that was written last. It saves a lookup, as the next index is mostly on the same page. */
   #page: Uint32Array | undefined
   #pageNumber = -1
 
@@ -38,7 +38,7 @@ export class IndexSet {
     this.#size++
   }
 
-  /** Indexes in ascending order. */
+  /** Iterates over the log indexes in the set, in ascending order. */
   *[Symbol.iterator](): IterableIterator<number> {
     for (const number of [...this.#pages.keys()].sort((a, b) => a - b)) {
       const page = this.#pages.get(number)!

@@ -10,10 +10,10 @@ import type { Rate } from '../../../wire/model/queue-settings.ts'
 /** Deliveries within 1/PARTS of the window are merged into one burst. */
 const PARTS = 64
 
-/** Deliveries that are counted together. */
+/** Deliveries that were so close in time that the rate limiter counts them as one record. */
 export interface Burst {
   readonly fromMs: number
-  /** The burst counts against the limit until `perMs` after this time. */
+  /** The time of the burst's last delivery. The burst counts against the rate limit until `perMs` after it. */
   readonly untilMs: number
   readonly count: number
 }
@@ -25,7 +25,10 @@ export class RateLimiter {
    * clears the flag.
    */
   isThrottled: boolean
-  /** The machine time at which throttling ends or, if not throttled, at which the last burst leaves the window. */
+  /**
+   * The machine time at which `check` is due: when throttling ends or, if not throttled, when the newest delivery
+   * leaves the sliding window.
+   */
   checkMs: number
 
   constructor(bursts: Burst[] = [], isThrottled = false, checkMs = 0) {

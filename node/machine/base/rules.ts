@@ -8,9 +8,9 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 
 /** The first machine version in which each rule holds. */
 const firstVersions = {
-  /** Messages may have attributes, and frames may be transactions. */
+  /** Messages may have attributes such as a key or a delay, and a frame may be an all-or-nothing transaction. */
   hasAttributes: 4,
-  /** A message may go to a queue or an exchange by name. */
+  /** A message may be published to a named queue or exchange, and not only on a topic. */
   hasDestinations: 4,
   /** Failures are counted, and messages become dead letters. A delivery that reached no handler is not an attempt. */
   countsFailures: 4,
@@ -48,9 +48,12 @@ const firstVersions = {
    * and Redis groups count the messages that were removed before they read them.
    */
   reportsAllProtocols: 6,
-  /** Consumers have options such as a priority and a channel, and a session may have more of them. */
+  /** Consumers may have options such as a priority and a channel, and a session may have more consumers. */
   hasConsumerOptions: 4,
-  /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */
+  /**
+   * The deletion of a queue may depend on `ifUnused` and `ifEmpty`. A client may take over the exclusive queue of a
+   * disconnected session with the same client name and user.
+   */
   hasQueueConditions: 4,
   /**
    * Checkpoints also store order keys, references to single messages instead of whole entries, and further counters.
@@ -59,15 +62,21 @@ const firstVersions = {
   extendsCheckpoints: 4,
   /** A leading byte-order mark is part of a key or a `dedupId`. */
   keepsByteOrderMarks: 5,
-  /** Timestamps go back when the wall clock is set back. */
+  /** The timestamps of new messages go back when the leader's wall clock is set back. */
   followsClockBack: 5,
-  /** A session may end with its node's process. Its deliveries return at once when that process is gone. */
+  /**
+   * A session may be marked as local: its client, such as an adapter, runs in the node's process. When that process
+   * exits, the session's deliveries are requeued without a grace period.
+   */
   knowsLocalSessions: 5,
   /** A time to live, and `expiresMs` of a queue, may be longer than a year. */
   allowsLongTtl: 5,
   /** A changed `ttlMs` also applies to the messages that are in the queue. No expired message is delivered or moved. */
   appliesTtlChanges: 5,
-  /** An override affects only the queues that it matches, and all matching overrides apply to a new queue. */
+  /**
+   * A change of an operator's override touches only the queues that its pattern matches. A new queue gets the settings
+   * of all matching overrides at once.
+   */
   appliesSettingsByMatch: 5,
   /** Dead-letter cycles are prevented, and the copies of a dead letter and the routing work per entry are bounded. */
   boundsDeadLetters: 5,
@@ -117,18 +126,23 @@ const firstVersions = {
    */
   countsSizesByFlag: 5,
   /**
-   * An exchange may be of the kind `consistent-hash`, and may have `hashHeader`, `delayed`, `deduplicates` and `protocol`.
-   * A binding may replace others.
+   * An exchange may be of the kind `consistent-hash`, and may have `hashHeader`, `delayed`, `deduplicates` and
+   * `protocol`. A new binding may replace those that differ from it only in their arguments.
    */
   hasExchangeOptions: 5,
-  /** The binding of a subscription is suspended while its queue does not exist, and resumes when the queue is created. */
+  /**
+   * The binding of an SNS subscription is suspended while its queue does not exist, and resumes when the queue is
+   * created.
+   */
   suspendsBindings: 6,
   /**
    * When a dead letter is republished, a routing key that names a queue is converted between the queue's full name and
    * its name within its virtual host.
    */
   convertsDeadLetterKeys: 5,
-  /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */
+  /**
+   * A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch.
+   */
   hasHigherLimits: 5,
   /** A queue with delayed messages is not empty, for a deletion with `ifEmpty`. */
   countsDelayedAsContent: 5,
@@ -138,18 +152,19 @@ const firstVersions = {
   rejectsInTransactions: 5,
   /** A password may be stored as a salted SHA-2 digest inside scrypt. */
   acceptsWrappedPasswords: 5,
-  /** The cluster may have schedules, and the leader may propose fire frames. */
+  /** The cluster may have schedules, which publish a message periodically through the leader's fire frames. */
   hasSchedules: 5,
-  /** The cluster may have streams, and a message may name one. */
+  /** The cluster may have streams, and a message may be appended to a stream by its name. */
   hasStreams: 5,
   /**
-   * Batches and pipelines have frame kinds of their own, and frames with messages may have an extended header, which has
-   * room for further attributes.
+   * Kafka batches and Redis pipelines have frame kinds of their own, and frames with messages may have an extended
+   * header, which has room for further attributes.
    */
   hasExtendedFrames: 6,
   /**
-   * A partition records the offsets of markers and aborted messages, and lag and lengths count only confirmed messages. The purge
-   * of a group, and a Redis group that starts at the end, stop at an open transaction.
+   * A partition records the offsets of Kafka's transaction markers and aborted messages, and lag and lengths count only
+   * confirmed messages. The purge of a stream group, and a Redis group that starts at the end of its stream, do not
+   * skip the messages of an open transaction.
    */
   countsConfirmedMessages: 6,
   /**
@@ -157,7 +172,10 @@ const firstVersions = {
    * does not delete that queue or stream.
    */
   sharesKeyNames: 6,
-  /** A list may be pushed and popped at both ends. Its TTL and its length limit go by arrival, not by position. */
+  /**
+   * A Redis list may be pushed and popped at both ends. The TTL and the length limit of its queue remove the messages
+   * that arrived first, wherever they are in the list.
+   */
   usesBothListEnds: 6,
   /** Redis's lists and streams may have a TTL. */
   expiresAllKeys: 6,
@@ -189,7 +207,7 @@ const firstVersions = {
   refusesLockOuts: 6,
   /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
   hasConsumerGroups: 5,
-  /** A queue may keep the results of its messages, and settle frames may have reports. */
+  /** A queue may keep job results, and settle frames may carry a handler's progress, return value or error. */
   hasResults: 5,
   /**
    * The effect that announces the end of a job carries the job's result. Waiting callers need that copy, since the same
@@ -237,7 +255,9 @@ const firstVersions = {
    * dead-letter queue.
    */
   ordersDeadLettersByKey: 6,
-  /** A purge that includes detached deliveries also frees the dedup ids of messages that were sent to the queue by name. */
+  /**
+   * A purge that includes detached deliveries also frees the dedup ids of messages that were sent to the queue by name.
+   */
   purgesDedupIds: 6,
   /**
    * `deleteQueue` accepts `sources`, a list of queues that dead-letter to the deleted queue. These queues do not block

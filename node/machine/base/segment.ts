@@ -24,8 +24,8 @@ export interface StreamSegment {
   /** The name of its file. */
   readonly name: string
   /**
-   * The epoch of its stream. A cluster that was restored from a backup extends no segment of an earlier epoch, since
-   * the original cluster may extend it with other messages.
+   * The `epoch` that the stream had when the segment was created. A restore from a backup changes that epoch. The
+   * restored cluster then appends to no older segment, since the original cluster may append other messages to it.
    */
   readonly epoch: number
   /** The index of the log entry that last sealed messages into this segment. */

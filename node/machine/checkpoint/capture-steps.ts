@@ -9,12 +9,15 @@ export type Capturing<T> = Generator<undefined, T>
 export class CaptureSteps {
   #items = 0
 
-  /** Counts a visited object or row. Returns true if the step is full, and keeps doing so until `pause` is called. */
+  /**
+   * Counts an object or row that the capture has visited. Returns true once the current step has reached `STEP_ITEMS`,
+   * and until the caller has called `pause`.
+   */
   count(): boolean {
     return ++this.#items >= STEP_ITEMS
   }
 
-  /** Ends the step. */
+  /** Ends the current step of the capture, and yields so that the event loop can run. */
   *pause(): Capturing<void> {
     this.#items = 0
     yield
@@ -35,13 +38,13 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
  */
 export type Found<T> = Iterable<T | undefined>
 
-/** Finds at most one row for each item. */
+/** Lazily maps each item to a checkpoint row, or to undefined if the item needs none. */
 export function* map<T, R>(items: Found<T>, rowOf: (item: T, position: number) => R | undefined): Found<R> {
   let position = 0
   for (const item of items) yield item === undefined ? undefined : rowOf(item, position++)
 }
 
-/** Finds any number of rows for each item. */
+/** Lazily maps each item to any number of checkpoint rows. An item without rows still counts as visited. */
 export function* flatMap<T, R>(items: Found<T>, rowsOf: (item: T, position: number) => Found<R> | undefined): Found<R> {
   let position = 0
   for (const item of items) {

@@ -20,7 +20,7 @@ export class Capture {
   readonly state: State
   /** The number of the Raft group. */
   readonly group: number
-  /** The messages that the checkpoint refers to. They are added while the rows are written. */
+  /** The messages in the log that the checkpoint refers to, which compaction must keep. Filled during encoding. */
   readonly references = new LiveMessages()
   readonly steps = new CaptureSteps()
   readonly boots: readonly BootState[]
@@ -38,7 +38,8 @@ export class Capture {
     const sessions = new Set<Session>()
     const boots = new Set(state.boots.values())
     const subjects = { consumer: consumers, queue: queues, session: sessions, boot: boots }
-    // A deleted queue that still has consumers is the subject of deferred work, so none is missed.
+    // Add the subjects of deferred work, which the maps of the state may have dropped. They include every deleted queue
+    // that still has consumers.
     for (const { type, about } of state.work) (subjects[workSubjects[type]] as Set<typeof about>).add(about)
     for (const queue of state.dirtyQueues) queues.add(queue)
     for (const { session, queue } of consumers) {
@@ -59,7 +60,7 @@ export class Capture {
   }
 }
 
-/** Objects that no map of the state holds any more, in order of their ids. */
+/** Returns the ended or deleted objects among `items`, which the state's maps no longer hold, sorted by id. */
 function byId<T extends { readonly id: number }>(items: Iterable<T>, isGone: (item: T) => boolean): T[] {
   return [...items].filter(isGone).sort((a, b) => a.id - b.id)
 }

@@ -46,7 +46,7 @@ export class MachineCheckpoint {
     return this.#steps
   }
 
-  /** Returns the chunks that are left, for callers who need no pauses in between. */
+  /** Encodes the rest of the checkpoint and yields only its chunks, for callers that need no pauses within a chunk. */
   *chunks(): IterableIterator<Uint8Array> {
     // `for … of` would close the shared iterator when a caller stops early.
     for (let step = this.#steps.next(); !step.done; step = this.#steps.next()) {
@@ -101,7 +101,7 @@ function* captureSections(capture: Capture): Capturing<CapturedRows[]> {
   return captured
 }
 
-/** Writes at least one row of a piece. Returns the number of rows that were written. */
+/** Encodes up to `STEP_ROWS` rows into the current chunk, and at least one. Returns their number. */
 function writeStep(out: ChunkWriter, rows: Rows): number {
   let written = 0
   do {

@@ -1,6 +1,6 @@
 /**
- * The types of the columns of checkpoint tables (table.ts). A type converts a value for writing and checks it on reading,
- * so the two directions cannot disagree.
+ * The types of the columns of checkpoint tables (table.ts). A type converts a value for writing and checks it on
+ * reading, so the two directions cannot disagree.
  */
 
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -11,10 +11,13 @@ import { type ChunkReader, present } from './format.ts'
 import type { Restoration } from './restore.ts'
 import { readSettings, settingsText } from './settings.ts'
 
-/** A captured value. A function computes a string when its row is written, so it may read only immutable values. */
+/**
+ * The captured value of one column in one row. A function defers building a string until the row is encoded. The state
+ * may have changed by then, so the function may read only immutable values.
+ */
 export type Cell = number | string | (() => string)
 
-/** Stores values of the type `In`, and reads them as values of the type `Out`. */
+/** The type of a column in a checkpoint table: it stores values of the type `In`, and restores them as `Out`. */
 export interface Column<In, Out = In> {
   /** The first machine version that stores the column, and the value that is restored from earlier versions. */
   readonly since?: { readonly machineVersion: number; readonly byDefault: Out }
@@ -32,10 +35,13 @@ export const NEVER = Number.POSITIVE_INFINITY
 
 export const text: Column<string> = { store: (value) => value, read: (from) => from.text() }
 
-/** Any number, including fractions and infinity. Use it for every point in time: the clocks of nodes have fractions. */
+/** A column for any number, including fractions and infinity. Use it for all times, since clocks have fractions. */
 export const real: Column<number> = { store: (value) => value, read: (from) => from.number() }
 
-/** A whole number from 0 to 2^53. Any other value fails the capture, so no unreadable checkpoint replaces the log. */
+/**
+ * A column for whole numbers from 0 to 2^53. Any other value fails the capture, so that no unreadable checkpoint
+ * replaces the log.
+ */
 export const integer: Column<number> = {
   store(value) {
     if (Number.isSafeInteger(value) && value >= 0) return value
@@ -46,7 +52,7 @@ export const integer: Column<number> = {
 
 export const flag: Column<boolean> = { store: Number, read: (from) => from.flag() }
 
-/** The time at which the timer runs, or `NEVER`. */
+/** A column that stores a timer as its due time, or as `NEVER` if it is stopped. */
 export const timer: Column<Timer<unknown>, number> = { store: ({ atMs }) => atMs, read: real.read }
 
 export const settings: Column<StoredQueueSettings> = {
@@ -55,7 +61,9 @@ export const settings: Column<StoredQueueSettings> = {
   read: (from) => readSettings(from.text()),
 }
 
-/** Stores values in a column of another type. */
+/**
+ * Derives a column type from `column`: `store` converts each value before it is written, and `read` converts it back.
+ */
 export function converted<Stored, In, Out = In>(
   column: Column<Stored>,
   store: (value: In) => Stored,
@@ -101,7 +109,7 @@ export function byName<T>(noun: string, find: (name: string, state: State) => T 
   )
 }
 
-/** A reference that is stored as the number of the object's row. */
+/** A column that refers to an object without an id, such as a boot, by its row number in an earlier section. */
 export function byRow<T>(noun: string, rowsOf: (into: Restoration) => readonly T[]): Column<number, T> {
   return converted(
     integer,
@@ -127,7 +135,7 @@ export function optionalById<T>(noun: string, objectsOf: (into: Restoration) => 
   )
 }
 
-/** A value that may be absent, which is stored as `absent`. */
+/** A column whose value may be undefined. The sentinel `absent` is stored in place of undefined. */
 export function optional<T>(column: Column<T>, absent: T): Column<T | undefined> {
   return converted(
     column,

@@ -51,7 +51,9 @@ export const exchangeSections = {
       exchanges.setProtocol(exchanges.get(exchange.name)!, protocol, countedBytesOf(protocol))
     },
   }),
-  /** The destination is stored by its id if it is a queue, by its name if it is an exchange, and by both if a stream. */
+  /**
+   * The destination is stored by its id if it is a queue, by its name if it is an exchange, and by both if a stream.
+   */
   exchangeBindings: table({
     columns: { from: exchangeByName, toName: text, key: text, arguments: text, toId: integer },
     rows: ({ state }) =>
@@ -75,7 +77,10 @@ export const exchangeSections = {
   }),
 } satisfies Sections
 
-/** A restore adds the built-in exchanges first. So they come first here too, and a restored state gives the same rows. */
+/**
+ * Lists the bindings of all exchanges, those of built-in exchanges first. A restore creates the exchanges in that
+ * order, so a restored replica writes the same checkpoint as the others.
+ */
 function bindingsOf({ exchanges }: State): Found<QueueBinding> {
   const builtInFirst = [...exchanges].sort((a, b) => Number(b.isBuiltIn) - Number(a.isBuiltIn))
   return flatMap(builtInFirst, ({ bindings }) => bindings)

@@ -12,7 +12,7 @@
  */
 import { viewOf } from '../../../wire/frame.ts'
 
-/** Rises with every change of the format. */
+/** The version of the checkpoint format. Changes that come with a new machine version do not raise it. */
 export const CHECKPOINT_VERSION = 2
 
 /** The bytes are not a checkpoint of this version, or a part of it is missing. */
@@ -79,14 +79,14 @@ export const Section = {
   kept: 22,
   /** Unacked deliveries that a handler has started. */
   started: 70,
-  /** Unacked deliveries that have a report. */
+  /** Unacked deliveries for which a handler has reported progress, a return value or an error. */
   runningJobs: 90,
   results: 91,
   redrives: 23,
   pending: 24,
   scheduled: 25,
   dedup: 27,
-  /** Messages with keys, key by key. */
+  /** The queued messages that have an ordering key, grouped by key. */
   keyed: 31,
   priorityLevels: 33,
   streamBindings: 75,
@@ -129,7 +129,7 @@ export const Section = {
   pendingEntries: 155,
   keyStates: 160,
   blockedPops: 161,
-  /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
+  /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const
 export type Section = (typeof Section)[keyof typeof Section]
@@ -152,11 +152,15 @@ const PIECE_BYTES = 5
 const CHUNK_BYTES = 128 * 1024
 const ROW_BYTES_MAX = 128 * 1024
 /**
- * A chunk also ends after this much work, which bounds the time for one chunk. The unit is the cheapest row.
+ * A chunk also ends when its rows reach this estimated encoding cost, which bounds the time that one chunk takes. The
+ * cheapest kind of row costs 1.
  */
 const CHUNK_WORK = 32 * 1024
 
-/** Numbers from 0 to 0xef are one byte. The first byte of any other number has one of these values. */
+/**
+ * A number below this value is encoded as a single byte. Any other number begins with a tag: this value plus the byte
+ * length of an integer, `INFINITE` or `FLOAT`.
+ */
 const LITERAL_END = 0xf0
 const INFINITE = 0xfd
 const FLOAT = 0xfe
@@ -164,7 +168,7 @@ const FLOAT = 0xfe
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Writes pieces into chunks, one chunk after the other. */
+/** Encodes the sections of a checkpoint into checksummed chunks of bounded size, one chunk after the other. */
 export class ChunkWriter {
   #bytes = new Uint8Array(CHUNK_BYTES + ROW_BYTES_MAX)
   #view = viewOf(this.#bytes)
@@ -179,7 +183,7 @@ export class ChunkWriter {
     return this.#chunks
   }
 
-  /** Number of rows in all pieces so far. */
+  /** The number of rows written to the checkpoint so far, in all chunks. */
   get rows(): number {
     return this.#rows
   }
@@ -206,7 +210,7 @@ export class ChunkWriter {
     this.#work += work
   }
 
-  /** Returns the chunk, and begins an empty one. */
+  /** Finishes the current chunk with its number and checksum, returns it, and begins an empty one. */
   take(): Uint8Array {
     this.#view.setUint32(4, this.#chunks++, true)
     this.#view.setUint32(0, checksum(this.#bytes, 4, this.#at), true)
@@ -257,7 +261,7 @@ export class ChunkWriter {
     this.#at = at
   }
 
-  /** Writes a string that is not only ASCII. Most names are ASCII. */
+  /** Writes a string with non-ASCII characters. This is the slow path, since most names are ASCII. */
   #wideText(text: string): void {
     this.encodedText(encoder.encode(text))
   }
@@ -279,7 +283,7 @@ export class ChunkWriter {
   }
 }
 
-/** Reads the pieces of one chunk. A read beyond its end throws a CheckpointFormatError. */
+/** Decodes the numbers and strings in one chunk of a checkpoint. A read beyond its end throws CheckpointFormatError. */
 export class ChunkReader {
   readonly #bytes: Uint8Array
   readonly #view: DataView
@@ -397,8 +401,8 @@ function checksum(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * In a product, the high bits of the factors do not reach the low bits. The shift brings them there, so that each bit
- * of a word counts.
+ * Mixes a word into the checksum. A multiplication carries changes only toward the high bits, so the shift folds the
+ * high bits back into the low ones.
  */
 function mix(hash: number, word: number): number {
   const product = Math.imul(hash ^ word, 0x01000193)

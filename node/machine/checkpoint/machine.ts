@@ -8,7 +8,10 @@ import { ListRows, TABLE_WORK } from './rows.ts'
 import { type Sections, table } from './table.ts'
 
 export const machineSections = {
-  /** This section is no declared table, since the machine version in its row determines the columns that follow. */
+  /**
+   * The section with the versions, clocks and totals. It is encoded by hand and not with `table`, since the machine
+   * version in its only row determines which columns follow.
+   */
   machine: {
     capture({ state, group }) {
       const { machineVersion, timeMs, wallMs, clockMs, appliedIndex, totals, rules } = state
@@ -40,7 +43,10 @@ export const machineSections = {
       for (const name of totalNames(state)) state.totals[name] = from.integer()
     },
   },
-  /** `subject` is the row number of a boot, or the id of a consumer, queue or session. */
+  /**
+   * The queue of deferred work. `subject` identifies what an item works on: a boot by its row number, or a consumer,
+   * queue or session by its id.
+   */
   work: table({
     columns: { type: oneOf(Object.keys(workSubjects) as WorkType[], 'type of work'), subject: integer },
     rows: ({ state, boots }) =>

@@ -1,6 +1,6 @@
 /**
- * A state that is being restored, and the lookup tables that its sections share. The order of the sections ensures that a
- * row refers only to earlier rows. Sums, timer heaps and memberships are derived from the rows.
+ * A state that is being restored, and the lookup tables that its sections share. The order of the sections ensures that
+ * a row refers only to earlier rows. Sums, timer heaps and memberships are derived from the rows.
  *
  * No partial state is returned: the first inconsistency throws a CheckpointFormatError.
  */
@@ -25,10 +25,10 @@ export class Restoration {
   readonly references = new LiveEntrySet()
   /** The number of the Raft group. */
   group = 0
-  /** Other rows refer to boots and users by their row numbers. */
+  /** The restored boots and users in stored order, since later sections refer to them by row number. */
   readonly boots: BootState[] = []
   readonly users: RestoredUser[] = []
-  /** The objects by id, including those that have ended but are still the subject of deferred work. */
+  /** The restored objects by id, including those that have ended but are still the subject of deferred work. */
   readonly sessions = new Map<number, Session>()
   readonly queues = new Map<number, Queue>()
   readonly consumers = new Map<number, Consumer>()

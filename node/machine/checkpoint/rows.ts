@@ -1,15 +1,15 @@
 /**
- * Captured rows, from which a checkpoint is written. They are captured while no entry is applied, and encoded later, one
- * by one. So they are either copies, immutable objects, or arrays that the machine copies before it changes them.
+ * Captured rows, from which a checkpoint is written. They are captured while no entry is applied, and encoded later,
+ * one by one. So they are either copies, immutable objects, or arrays that the machine copies before it changes them.
  */
 import type { ChunkWriter } from './format.ts'
 
-/** A list of rows with a common head, such as the unacked deliveries of one consumer. */
+/** Captured rows of a checkpoint section that share a header, such as one consumer's id and its unacked deliveries. */
 export interface Rows {
   readonly isDone: boolean
-  /** Begins a piece: writes the head, and resets the columns that store a difference to the previous row. */
+  /** Called before the first row in each chunk: writes the shared header, and resets the delta-encoded columns. */
   begin(out: ChunkWriter): void
-  /** Writes the next row. There must be one. */
+  /** Encodes the next row into the chunk. Must not be called once `isDone` is true. */
   write(out: ChunkWriter): void
 }
 

@@ -45,7 +45,7 @@ export const sections: ReadonlyMap<Section, SectionCodec> = new Map(
   ),
 )
 
-/** Runs the derivations and checks that need all rows. */
+/** Completes a restore after the last section: rebuilds derived data such as totals, and checks its consistency. */
 export function finishRestoration(restoration: Restoration): void {
   finishUsers(restoration)
   finishStreams(restoration)

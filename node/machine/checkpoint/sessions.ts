@@ -68,7 +68,7 @@ export const sessionSections = {
       if (isAlive) into.state.sessions.set(id, session)
     },
   }),
-  /** The sessions of a boot are in the order of their epochs. */
+  /** Which sessions are attached to each boot. The rows keep the order of attachment, which is that of the epochs. */
   attachments: table({
     columns: { boot: bootByRow, session: sessionById, epoch: integer },
     rows: ({ boots }) =>
@@ -84,7 +84,7 @@ export const sessionSections = {
     capture: ({ sessions }) =>
       map(sessions, ({ id, outcomes }) => {
         if (outcomes.size === 0) return undefined
-        // An outcome never changes, so only the list is copied.
+        // Outcomes are immutable, so a shallow copy of the list is a safe snapshot for later encoding.
         const list = [...outcomes.values()]
         return new ListRows([id], list.length, (row) => list[row]!, writeOutcome)
       }),

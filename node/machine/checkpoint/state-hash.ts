@@ -115,7 +115,9 @@ function hashConsumer(hash: Hash, consumer: Consumer): void {
   hash.numbers(Number(consumer.served), consumer.wait === undefined ? -2 : consumer.wait.atMs)
 }
 
-/** The subject of deferred work may have left the state's maps already, so it is hashed here. */
+/**
+ * Hashes an item of deferred work with its consumer, queue, session or boot, which the state's maps may have dropped.
+ */
 function hashWork(hash: Hash, item: Work): void {
   hash.text(item.type)
   switch (item.type) {

@@ -18,13 +18,16 @@ import type { ChunkReader, ChunkWriter, Section } from './format.ts'
 import type { Restoration } from './restore.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
 
-/** Captures and restores one section. Sections with a head, or with rows of varying form, implement it by hand. */
+/**
+ * Captures and restores one section of a checkpoint. `table` generates most codecs. Sections with a header, or with
+ * rows of varying form, implement the interface directly.
+ */
 export interface SectionCodec {
   /** The columns, if the section is a table. */
   readonly columns?: Columns
-  /** The caller counts each item toward the current step, and pauses after an item if the step is full. */
+  /** Takes a snapshot of the section's rows. The caller may yield to the event loop after any item of the result. */
   capture(capture: Capture): Found<Rows>
-  /** Reads the head and the rows of one piece. */
+  /** Decodes the part of the section that is in one chunk, with its header if it has one, and adds it to the state. */
   restore(from: ChunkReader, rows: number, into: Restoration): void
 }
 
@@ -42,7 +45,9 @@ type ReadRow<C extends Columns> = { readonly [K in keyof C]: ReturnType<C[K]['re
 
 interface Table<C extends Columns> {
   readonly columns: C
-  /** Finds the rows in the state. Use `map` and `flatMap` (capture-steps.ts), so that a long search takes many steps. */
+  /**
+   * Finds the rows in the state. Use `map` and `flatMap` (capture-steps.ts), so that a long search takes many steps.
+   */
   rows(capture: Capture): Found<NoInfer<RowSource<C>>>
   /** Checks a row, and adds it to the state. */
   restore(row: NoInfer<ReadRow<C>>, into: Restoration): void
@@ -59,7 +64,7 @@ export function table<C extends Columns>({ columns, rows, restore }: Table<C>): 
           captured ??= new TableRows(named, capture.state)
           captured.add(row)
         }
-        // The rows are counted here, since a yield for each row would take longer than copying the row.
+        // Yield only when the capture's step is full, since a yield for each row would take longer than copying it.
         if (capture.steps.count()) yield undefined
       }
       yield captured
@@ -87,7 +92,7 @@ export class TableRows implements Rows {
   readonly #texts: Exclude<Cell, number>[] = []
   #numbers = new Float64Array(8)
   #numberCount = 0
-  /** The positions of the next values to write, and the number of rows that are not written yet. */
+  /** The indexes in `#texts` and `#numbers` of the next values to encode, and the number of rows that are left. */
   #textAt = 0
   #numberAt = 0
   #left = 0

@@ -13,7 +13,7 @@ import { ensure, present } from './format.ts'
 import type { Restoration } from './restore.ts'
 import { type Sections, table } from './table.ts'
 
-/** The order of these lists is part of the format. */
+/** Checkpoints identify permissions by their positions in these two lists, so their order must not change. */
 const PATTERN_PERMISSIONS = Object.keys(patternPermissions) as readonly PatternRight[]
 const PLAIN_PERMISSIONS = Object.keys(plainPermissions) as readonly PlainRight[]
 /** A permission is stored as its index in `PATTERN_PERMISSIONS`. This number is added for a denied pattern. */
@@ -88,7 +88,9 @@ export const userSections = {
   }),
 } satisfies Sections
 
-/** Sets the collected permissions, and counts the queues and connections of each user toward its quotas. */
+/**
+ * The last step of restoring users: sets their permissions, and recounts their queues and connections for the quotas.
+ */
 export function finishUsers({ state, users: restored }: Restoration): void {
   const { users, queues, sessions } = state
   for (const { user, rights, denied } of restored) users.setPermissions(user, rights, denied)

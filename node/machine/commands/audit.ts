@@ -121,7 +121,8 @@ export function auditOf(
 }
 
 /**
- * Decides after a command whether it is reported. `code` is the code of its rejection, or undefined if it succeeded.
+ * Called after a command has run, to decide whether it goes to the audit log. `code` is the code of its rejection, or
+ * undefined if it succeeded.
  */
 type ReportRule = (code: string | undefined) => boolean
 
@@ -161,8 +162,8 @@ function previousRule(state: State, session: Session, action: CommandType, subje
 }
 
 /**
- * Whether the queue is exclusive to the session, or was that of a subscription and is gone. Clients create and delete
- * such queues all the time.
+ * Whether the queue is exclusive to the session, or is a subscription's queue that no longer exists. Clients create and
+ * delete such queues all the time, so the audit log leaves them out.
  */
 function isTemporary(state: State, session: Session, queue: string): boolean {
   return state.queues.get(queue)?.owner === session || isSubscription(state, queue)
@@ -187,7 +188,7 @@ function watchStream({ streams }: State, name: string): () => boolean {
   return () => text() !== before
 }
 
-/** Names the binding that the command is about, if any. */
+/** Describes for the audit log the binding that a command adds or removes. Undefined for other commands. */
 function bindingText({ type, pattern, key, queue, toExchange }: Fields): string | undefined {
   const quoted = (name: Value) => `'${typeof name === 'string' ? name.slice(0, limits.nameBytesMax) : ''}'`
   if (type === 'bind' || type === 'unbind' || type === 'bindStream' || type === 'unbindStream')

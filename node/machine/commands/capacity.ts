@@ -14,7 +14,7 @@ export class Capacity {
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
   #delayedRanges = 0
-  /** The added copies that are enqueued at once, without a delay. */
+  /** For each queue, the number and size of the transaction's undelayed messages, which count toward length limits. */
   readonly #ahead = new Map<Queue, Ahead>()
 
   constructor(context: ApplyContext, session: Session, acks: readonly ReadDeliveryAck[]) {
@@ -51,8 +51,8 @@ export class Capacity {
   }
 
   /**
-   * Makes room for as many ready messages as the transaction removes. Call it before any `reserve`, and once for each
-   * queue.
+   * Credits a queue with the ready messages that the transaction removes from it, so that as many new ones fit. Call it
+   * before any `reserve`, and once for each queue.
    */
   free(queue: Queue, messages: number, bytes: number): void {
     this.#add(queue, -messages)

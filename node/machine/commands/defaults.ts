@@ -31,7 +31,7 @@ const SDK: ProtocolDefaults = { protocol: Protocol.sdk, names: [] }
 const NO_LIMIT = Number.POSITIVE_INFINITY
 const FOREVER: Retention = { ageMs: NO_LIMIT, bytes: NO_LIMIT, count: NO_LIMIT }
 
-/** Parses the field `defaults` of a command. */
+/** Parses a command's field `defaults`: the caller's protocol, and the settings that it sends only as its defaults. */
 export function readDefaults(
   state: State,
   value: Value,
@@ -92,8 +92,8 @@ export function chosenSettings(queue: Queue): StoredQueueSettings {
 }
 
 /**
- * Drops the queue's defaults if `protocol` is not the one that created it. The caller must have the permission `queues`
- * for the queue.
+ * Unsets the queue's settings that are only defaults of its creator's protocol, if a client of another `protocol` now
+ * uses it. The caller must have the permission `queues` for the queue.
  */
 export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol: string): void {
   if (!isSecondProtocol(queue, protocol)) return
@@ -106,7 +106,7 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
 /**
  * Merges a second protocol's retention `wanted` into that of the stream. `defaults` names the limits of `wanted` that
  * no user chose. With `mayExtend`, the longer of two chosen limits wins. A declaration never removes messages: if the
- * stream has outgrown a chosen limit, its messages count as stored just now.
+ * stream already exceeds a lowered limit, its messages get a grace period, as if they had been stored just now.
  */
 export function mergeRetention(
   state: State,
@@ -172,8 +172,9 @@ export function chosenBindings(stream: Stream): number {
 }
 
 /**
- * Merges the defaults of the queues and streams that a destination names. A publisher on a topic or an exchange does not
- * know who gets its messages, and changes nothing. If the entry has no budget left, a later write does the merge.
+ * Lets a publish to a named queue or stream replace the defaults of another protocol, as a declaration would. A
+ * publisher on a topic or an exchange does not know who gets its messages, and changes nothing. If the entry has no
+ * budget left, a later publish does the merge.
  */
 export function mergeOnWrite(context: ApplyContext, session: Session, destination: string, route: Route): void {
   const { state } = context

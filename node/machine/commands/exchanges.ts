@@ -169,8 +169,9 @@ function removeSuspended(state: State, binding: QueueBinding): void {
 }
 
 /**
- * Returns the bindings, active or suspended, that differ from the given one at most in their arguments. Returns a
- * conflict if none has the arguments `ifArguments`, or if that is null and one exists.
+ * Returns the bindings, active or suspended, that a new binding replaces: those that differ from it at most in their
+ * arguments. `ifArguments` makes this a compare-and-set: the result is a conflict if none of them has these arguments,
+ * or if `ifArguments` is null and such a binding exists.
  */
 function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
   if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')
@@ -201,7 +202,9 @@ export function unbindExchange(context: ApplyContext, session: Session, fields: 
   return undefined
 }
 
-/** Whether this is an ordinary binding of a queue or stream to topics, as clients that know no exchanges make them. */
+/**
+ * Whether the binding is from `amq.topic` and equals an SDK binding to a topic pattern, so that it is stored as one.
+ */
 function isOfTopics({ from, to, key, arguments: values }: QueueBinding): boolean {
   if (to instanceof Exchange) return false
   return from.name === TOPICS_EXCHANGE && values === NO_HEADERS && patternProblem(key) === undefined
@@ -221,7 +224,9 @@ function bindingOf(state: State, session: Session, fields: Fields): QueueBinding
   return 'code' in to ? to : { from, to, key, arguments: values }
 }
 
-/** Returns a stand-in target if the binding is a subscription that names a queue which does not exist. */
+/**
+ * Returns a placeholder target if an SNS subscription names a queue that does not exist. The binding is then suspended.
+ */
 function absentTargetOf(state: State, from: QueueExchange, key: string, fields: Fields): AbsentQueue | undefined {
   const { queue: name, toExchange } = fields
   if (!state.rules.suspendsBindings || !from.isSubscriptionKey(key)) return undefined

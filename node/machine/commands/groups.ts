@@ -17,7 +17,10 @@ import { configureQueue } from './queues.ts'
 import { invalid, limitExceeded, onQueue, precondition } from './result.ts'
 import { onStream } from './streams/streams.ts'
 
-/** Creates the group, or changes its `match` and the settings that are named. `start` counts only for a new group. */
+/**
+ * Creates a stream group, or changes its topic filter (`match`) and the given settings. The starting position (`start`)
+ * applies only to a new group.
+ */
 export const declareGroup = onStream((context, stream, session, fields) => {
   const { state } = context
   const { queue: name, settings = {}, match } = fields
@@ -54,8 +57,8 @@ export const declareGroup = onStream((context, stream, session, fields) => {
 })
 
 /**
- * Moves the cursor, and drops all messages that the group has read from its stream. The result is the lag before and
- * after.
+ * Moves a stream group's cursor, and drops the messages in the group's queue, including those in flight. The result is
+ * the lag before and after.
  */
 export const seekGroup = onQueue((context, queue, _session, fields) => {
   const { state } = context
@@ -92,8 +95,8 @@ function capacityRejection({ groups }: State, stream: Stream): Rejection | undef
 }
 
 /**
- * Resolves `start` to an offset for each partition. Explicit offsets are accepted only if `identity` is that of the
- * stream.
+ * Resolves a group's `start` ('first', 'new' or a list) to an offset for each partition. A list is accepted only with
+ * the stream's `identity`, since it may come from a deleted stream with the same name.
  */
 function offsetsOf(state: State, stream: Stream, { start = 'first', identity, orLater }: Fields): number[] | Rejection {
   const { name, partitions } = stream

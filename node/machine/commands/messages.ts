@@ -91,8 +91,8 @@ function restrictedUser(state: State, session: Session, queue: Queue): string {
 }
 
 /**
- * Calls `visit` for each handle that names a message. Visits none if one is invalid, or if `user` is not empty and one
- * names a message other than a dead letter of that user's queues.
+ * Calls `visit` for each message of the queue that one of the client's handles locates. Rejects the command before any
+ * visit if a handle is invalid, or if `user` is set and a message is not a dead letter from that user's queues.
  */
 function forEachNamed(
   state: State,

@@ -86,7 +86,7 @@ function changeOverrides(
 function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name, state.machineVersion)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`
-  // An adapter changes `protocol` by compare-and-set. With an override, the comparison would fail for good.
+  // An adapter changes the setting `protocol` by compare-and-set. An override would make every comparison fail.
   if (name === 'protocol' && value !== null) return 'protocol belongs to an adapter, so only a program can set it'
   return changeProblem(state, name, value)
 }

@@ -83,7 +83,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
     return isItsOwn ? undefined : useQueue(state, session, fields)
   },
-  // A user without the permission for the queue may name the dead letters of its own queues. The commands check that.
+  // A user without the permission for a dead-letter queue may still handle the dead letters that came from the user's
+  // own queues. The handlers in messages.ts check the origin of each message.
   removeMessages: denyOwnDeadLetters,
   promoteMessages: denyOwnDeadLetters,
   redriveMessages: (state, session, fields) =>
@@ -102,7 +103,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   configureStream: manageOrUseStream,
   growStream: manageOrUseStream,
   trimStream: manageOrUseStream,
-  // A producer belongs to its user. kafka/commands/producers.ts checks that, and the permissions for streams and
+  // A Kafka producer belongs to its user. kafka/commands/producers.ts checks that, and the permissions for streams and
   // groups.
   initProducer: nothing,
   addToTransaction: nothing,
@@ -167,8 +168,8 @@ export function keepsDeadLetters(state: State, name: string): boolean {
 }
 
 /**
- * For a permitted redrive: returns the session's user if it may move only dead letters from that user's queues. Returns
- * '' if it may move all that its fields select.
+ * Returns the user to whose dead letters a redrive is restricted: the session's user if it may redrive only those from
+ * its own queues, or '' if there is no restriction.
  */
 export function redriveUser(state: State, session: Session, fields: Fields): string {
   return denyFullRedrive(state, session, fields) === undefined ? '' : session.user
@@ -247,7 +248,6 @@ function denyExchange(state: State, session: Session, name: Value): Rejection | 
  */
 function denyBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
-  // Invalid fields are left for the command to reject.
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
   if (typeof key !== 'string') return undefined
   const from = denySource(state, session, exchange, key)

@@ -93,9 +93,9 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
 }
 
 /**
- * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, an existing queue is only
- * compared, and never changed. If the caller has another protocol than the queue's creator, the creator's defaults are
- * dropped.
+ * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, it changes no existing
+ * queue, and is rejected if the settings differ. If the caller has another protocol than the queue's creator, the
+ * settings that were only the creator's defaults are unset.
  */
 export function configureQueue(
   context: ApplyContext,
@@ -178,8 +178,8 @@ function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolea
 }
 
 /**
- * Describes the first unchangeable setting for which `wanted` has another value than the queue. With `inAll`, all
- * settings are compared, even those that are missing from `wanted`.
+ * Describes for an error message the first immutable setting in which `wanted` differs from the queue. With `inAll`,
+ * all settings are compared, even those that are missing from `wanted`.
  */
 function differenceOf(
   is: QueueSettings,
@@ -213,7 +213,7 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
   )
     return
   state.walked += queue.consumers.size
-  // A queue that is not durable is deleted with the last consumer. Detached deliveries stay with the queue.
+  // End the previous owner's consumers, which deletes a non-durable queue. SQS receives keep their deliveries.
   for (const consumer of [...queue.consumers.values()]) if (consumer.session === owner) endConsumer(state, consumer)
   if (queue.deleted) return
   owner.exclusiveQueues.delete(queue)

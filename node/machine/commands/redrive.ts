@@ -23,10 +23,10 @@ import {
   precondition,
 } from './result.ts'
 
-/** The maximum `perSecond` of a redrive. */
+/** The highest rate limit that a redrive or a move may ask for, in messages per second. */
 const PER_SECOND_MAX = 1_000_000
 
-/** The maximum `max` of a move. */
+/** The highest value of a move's option `max`, which limits how many messages it transfers. */
 const MOVED_MAX = 1_000_000_000
 
 export const redrive = onQueue((context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }) => {

@@ -8,7 +8,9 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session } from '../state/state.ts'
 
-/** Undefined stands for plain success. */
+/**
+ * What a command's handler returns: a rejection, a result for the client, or undefined for success without a result.
+ */
 export type CommandResult = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
 
 /**
@@ -34,7 +36,10 @@ export function isIn(value: Value, max: number): value is number {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= max
 }
 
-/** Quotes the name only if it is valid: outcomes are retained, so they must not contain arbitrary client input. */
+/**
+ * Builds the rejection for a missing queue. It quotes the name only if it is valid, since outcomes are kept in the
+ * state and must not contain arbitrary client input.
+ */
 export function noSuchQueue(name: string): Rejection {
   const problem = queueNameProblem(name)
   return problem === undefined ? { code: 'NotFound', message: `there is no queue '${name}'` } : invalid(problem)

@@ -25,7 +25,7 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const problem = scheduleDefinitionProblem(fields) ?? (owner === '' ? undefined : loginNameProblem('user', owner))
   if (problem !== undefined) return invalid(problem)
   const definition = storedDefinition(fields as unknown as ScheduleDefinition)
-  // An admin may name a user who does not exist yet, as an import of definitions does.
+  // An admin may give the schedule an owner who does not exist yet, as an import of definitions does.
   const forbidden = owner === session.user ? denyOwner(state, { definition, owner }) : deny(state, session, 'admin')
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)

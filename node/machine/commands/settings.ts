@@ -27,7 +27,7 @@ export function changeProblem(state: State, name: QueueSettingName, value: unkno
   return queueSettingProblem(name, value, ttlMsMaxOf(state.rules))
 }
 
-/** Returns the settings after the changes. */
+/** Returns a copy of the queue settings with the changes applied. A null in `changes` unsets the setting. */
 export function changedSettings(
   settings: StoredQueueSettings,
   changes: FixedSettings & SettingChanges,
@@ -37,8 +37,8 @@ export function changedSettings(
 }
 
 /**
- * Returns a rejection if no queue can have these settings now. If the settings are an operator's override without
- * `overflow`, the `overflow` that the application has `declared` applies.
+ * Returns a rejection if the settings contradict each other or name an unusable dead-letter target. `declared` is the
+ * `overflow` that the application has set, which applies if the settings are an override without one.
  */
 export function settingsRejection(
   state: State,
@@ -102,8 +102,8 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
 }
 
 /**
- * Parses the field `sources` of a deletion, and charges the work of the caller's pass over it. Returns undefined if it
- * is invalid.
+ * Parses the field `sources` of `deleteQueue`: the queues that are to stop dead-lettering to the deleted queue. Charges
+ * their number to the entry's work. Returns undefined if the field is invalid.
  */
 export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
   if (sources === undefined || !state.rules.releasesDeadLetterSources) return []

@@ -46,7 +46,7 @@ import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
 interface CommandRow {
   readonly apply: Command
-  /** A step that runs after the outcome is sent, for a command that ends the attachment. */
+  /** Runs after the command's outcome is sent. `closeSession` needs it, since a closed session gets no outcome. */
   readonly afterwards?: (context: ApplyContext, session: Session) => void
   /** The machine version that introduced the command. Undefined stands for the first version. */
   readonly machineVersion?: number

@@ -62,7 +62,7 @@ export function removeVirtualHost({ state }: ApplyContext, _session: Session, fi
   if (obstacle !== undefined) {
     return precondition(`${obstacle} belongs to '/', whose clients would no longer find it; delete it first`)
   }
-  // Exclusive queues are deleted with their connections, which the removal closes.
+  // Exclusive queues do not prevent the removal: it closes the host's connections, which deletes these queues.
   const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
   if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
   const referrer = keep ? referrerTo(state, `${prefix}.${RESERVED_EXCHANGES}`) : undefined
@@ -84,7 +84,7 @@ function escapedNameOf(state: State, prefix: string): string | undefined {
   return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
 }
 
-/** Names an override whose pattern begins with `start`. */
+/** Returns an error message's phrase for an override whose pattern begins with `start`, if there is one. */
 function overrideWith({ overrides }: State, start: string): string | undefined {
   const patterns = [...overrides].map(({ pattern }) => ({ name: pattern }))
   return firstOf(
@@ -93,7 +93,7 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
   )
 }
 
-/** Names a queue or stream whose name begins with `start`. */
+/** Returns an error message's phrase for a queue or stream whose name begins with `start`, if there is one. */
 function queueWith(state: State, start: string, onlyShared = false): string | undefined {
   state.walked += state.queues.size + state.streams.size
   const matches = [...state.queues.values()].filter(({ name, owner }) => {
@@ -103,7 +103,7 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
   return firstOf('queue', matches) ?? firstOf('stream', streams)
 }
 
-/** Names a declared exchange whose name begins with `start`. */
+/** Returns an error message's phrase for a declared exchange whose name begins with `start`, if there is one. */
 function exchangeWith(state: State, start: string): string | undefined {
   state.walked += state.exchanges.declared.size
   return firstOf(
@@ -113,8 +113,8 @@ function exchangeWith(state: State, start: string): string | undefined {
 }
 
 /**
- * Names a queue, override or exchange that routes messages to a name which begins with `start`. The target need not
- * exist.
+ * Returns an error message's phrase for a queue or override whose dead-letter route, or an exchange whose alternate,
+ * has a name that begins with `start`. That target need not exist.
  */
 function referrerTo(state: State, start: string): string | undefined {
   state.walked += state.queues.size + state.exchanges.declared.size + state.overrides.size

@@ -21,7 +21,7 @@ import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'
 
-/** How many more messages each of these queues can accept. */
+/** How many more messages can go to all of these queues under the cluster's fixed limits. Ignores `maxLength`. */
 export function capacityIn(state: State, queues: readonly Queue[]): number {
   if (queues.length === 0) return limits.frameMessagesMax
   let capacity = Math.floor((limits.queuedMessagesMax - queuedCopies(state)) / queues.length)
@@ -122,9 +122,9 @@ export function store(
 }
 
 /**
- * The most messages that one call of `store` may get. If each message may become a separate range, the remaining
- * routing budget limits the number. So does the capacity of streams for delayed messages. That capacity assumes a range
- * for each message, so the remaining messages may still fit afterwards.
+ * The most messages that the caller may pass to one call of `store`. If each message may become a separate range, the
+ * entry's remaining routing budget bounds the number. Delayed messages are also bounded by the streams' capacity for
+ * delayed ranges, at one range per message, so more may fit in a later call.
  */
 export function storeMax(
   context: ApplyContext,
@@ -150,7 +150,8 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
-  // Only headers differ between the messages of a range. If they are not stored, one part is enough.
+  // These messages share their destination, and differ only in their headers. So they need separate parts only if the
+  // queue stores headers for republishing.
   if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
@@ -163,8 +164,8 @@ function partsOf(published: PublishFrame, first: number, count: number, stored: 
 }
 
 /**
- * Whether messages with these attributes need no processing for each queue. On this fast path, `append` adds them to
- * the queues, and `finishAppend` then does the bookkeeping once that `store` does for each range.
+ * Whether a publish can take the fast path: it has no TTL or delay, and no queue needs to store a priority, size, TTL
+ * or destination with it. `append` then adds the messages, and one call of `finishAppend` updates the counters.
  */
 export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
   if (attributes?.ttlMs !== undefined || isLater(state, attributes)) return false
@@ -225,7 +226,7 @@ function publishedRange(
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
 }
 
-/** The metadata of messages that are published into this queue. They have the same key and the same priority. */
+/** Builds the metadata that this queue stores with published messages: key, priority level and original destination. */
 function metadataIn(
   state: State,
   queue: Queue,

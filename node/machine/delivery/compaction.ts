@@ -20,8 +20,8 @@ import type { Partition } from '../stream/partition.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
- * The most rows of a compacted partition that one write may process, by making a pending message current or by dropping
- * an obsolete one. The stream's timer processes the rest.
+ * The most steps of compaction that one write to a compacted partition may run. A step makes a newly committed message
+ * the current one of its key, or drops an obsolete message. The stream's timer runs the remaining steps.
  */
 const WRITE_WORK_MAX = 16
 
@@ -65,13 +65,13 @@ export function putCompacted(
     })
   }
   streamTotals.countCompacted(stream, compacted, 1)
-  // Charge the extra work to the routing budget. The caller has already charged the new row.
+  // Charge the steps of compaction to the entry's routing budget, except the one that the write itself has paid for.
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
 
 /**
- * Makes pending messages current and drops obsolete ones, up to `WRITE_WORK_MAX` rows, and sets the timer for the rest.
- * Returns the number of rows processed.
+ * Runs up to `WRITE_WORK_MAX` steps of compaction in the partition, and sets the stream's timer for the rest. Returns
+ * the number of steps.
  */
 export function compact(context: ApplyContext, stream: Stream, partition: Partition): number {
   const { state } = context
@@ -84,8 +84,8 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
 }
 
 /**
- * Expires values, and settles or drops rows that are due, for up to `most` rows in all partitions. Returns the amount
- * of work done.
+ * The timer's work on a compacted stream or store: deletes the keys whose TTL has ended, and runs the steps of
+ * compaction that are due, up to `most` in all partitions together. Returns the amount of work done.
  */
 export function expireCompacted(context: ApplyContext, stream: Stream, most: number): number {
   const { state } = context
@@ -106,8 +106,8 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
 }
 
 /**
- * Returns when the partition's timer must fire next. A value expires on time. Old rows are dropped in batches, because
- * in an idle cluster each firing costs a log entry.
+ * Returns when the stream's timer must next fire for this compacted partition. Values expire on time, but obsolete
+ * messages are dropped in batches, because in an idle cluster each firing costs a log entry.
  */
 export function dueMsOf({ timeMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = compacted
@@ -119,8 +119,8 @@ export function dueMsOf({ timeMs }: State, { retention }: Stream, compacted: Com
 }
 
 /**
- * Does one step of compaction: makes a pending message the current one of its key, or drops an obsolete row. Returns
- * false if there is nothing to do. Rows are dropped for their age only if `nowMs` is given.
+ * Does one step of compaction: makes a newly committed message the current one of its key (or discards an aborted one),
+ * or drops an obsolete message. Returns false if there is nothing to do. Age counts only if `nowMs` is given.
  */
 function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
   const compacted = partition.compacted!
@@ -142,7 +142,10 @@ function step(state: State, stream: Stream, partition: Partition, nowMs = Number
   return true
 }
 
-/** Returns the oldest row if retention or a command removes it. Advances `first` past a row that retention removes. */
+/**
+ * Returns the oldest message of a compacted partition if it exceeds the retention or lies before the start offset
+ * (`first`), as after a trim. In the first case, also moves the start offset past the message.
+ */
 function removedRow({ retention }: Stream, compacted: CompactedMessages, nowMs: number): CompactedRow | undefined {
   const { first: row } = compacted.rows
   if (row === undefined || row === compacted.oldestPending) return undefined
@@ -171,14 +174,17 @@ function needlessRow(
       stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && compacted.replaced > REPLACED_KEPT_MIN
     if (hasTooManyKeys || isTooLarge || hasTooMany || replaced.replacedMs + REPLACED_KEPT_MS <= nowMs) return replaced
   }
-  // A tombstone is dropped only after the rows that it replaced, which are gone at this point.
+  // Replaced messages are dropped before tombstones, so that no old value outlasts the tombstone of its key.
   if (tombstone === undefined) return undefined
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
   const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, compacted, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
 }
 
-/** Whether the rows of a store exceed its key limits by more than `extra` keys of the maximum length. */
+/**
+ * Whether a store's messages, including replaced ones and tombstones, exceed its limits on the number and total length
+ * of keys by more than `extra` keys of the maximum length.
+ */
 function exceedsKeys(stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
   return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(stream) + extra * limits.nameBytesMax
 }

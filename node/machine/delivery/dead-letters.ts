@@ -163,7 +163,8 @@ function enqueueDead(
     transfer === undefined
       ? died
       : withTransfer(died, { ...transfer, copies: transfer.copies * (queues.length + streams.length) })
-  // A republished message is an ordinary message again, except in the default dead-letter queue.
+  // A dead letter that is republished to a topic or exchange arrives as an ordinary message, unless it ends up in the
+  // default dead-letter queue.
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
   for (const to of queues) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
@@ -244,7 +245,10 @@ export function expire(context: ApplyContext, queue: Queue, range: MessageRange)
   return range.count
 }
 
-/** Returns the previous record if it is equal, so that messages that are dead-lettered together share one object. */
+/**
+ * Returns the entry's previous dead-letter record if it equals `record`, so that messages that are dead-lettered
+ * together share one object.
+ */
 function sharedRecord(context: ApplyContext, record: DeadLetterRecord): DeadLetterRecord {
   if (context.lastRecord === undefined || !isSameRecord(context.lastRecord, record)) context.lastRecord = record
   return context.lastRecord

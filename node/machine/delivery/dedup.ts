@@ -19,8 +19,8 @@ import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
 
 /**
- * A user's ids and their destinations may have this many characters for each id of the user's quota. Only a message
- * with many routing keys has more.
+ * A user's dedup ids and their destinations may together have this many characters for each id of the user's quota.
+ * Only a message with many routing keys needs more than that.
  */
 const CHARACTERS_PER_QUOTA_ID = 1024
 
@@ -38,12 +38,14 @@ export function dedupPrefix({ queues, target: stream, dedupScope }: Route, desti
   return `${exchangeDestination({ exchange: target.exchange, keys: dedupScope === undefined ? target.keys : [] })}\0 `
 }
 
-/** Whether the id of a message on this route is retained. */
+/** Whether a `dedupId` on this route is retained: the message is stored somewhere, or its exchange deduplicates. */
 export function retainsId({ queues, streams, dedupScope }: Route): boolean {
   return queues.length > 0 || streams !== undefined || dedupScope !== undefined
 }
 
-/** Returns why `count` more ids, with keys of this total length, cannot be retained. Undefined: they fit. */
+/**
+ * Returns a rejection if `count` more dedup ids of this total length would exceed the user's quota or a cluster limit.
+ */
 export function dedupProblem(
   state: State,
   { user }: Session,
@@ -56,7 +58,7 @@ export function dedupProblem(
   return excess ?? (isTight ? excessOfCluster(state, count, characters) : undefined)
 }
 
-/** Checks the cluster's limits for dedup ids. Released ids do not count toward them. */
+/** Checks the cluster's limits for dedup ids, without counting ids that were released but still await removal. */
 function excessOfCluster({ dedup }: State, count: number, characters: number): Rejection | undefined {
   const { released } = dedup.accounts
   const { dedupIdsMax, dedupCharactersMax } = limits
@@ -83,7 +85,9 @@ function excessOfUser(state: State, user: string, count: number, characters: num
   return { code: 'LimitExceeded', message }
 }
 
-/** Retains a dedup id for `forMs`. Its first message is the one with the session's last sequence. */
+/**
+ * Retains a dedup id for `forMs`, with the id of the message just applied, which later duplicates get as their result.
+ */
 export function remember(state: State, session: Session, name: DedupKey, forMs = 0): void {
   if (forMs === 0) return
   const first = { session: session.id, sequence: session.lastSequence }
@@ -94,7 +98,7 @@ export function remember(state: State, session: Session, name: DedupKey, forMs =
   state.timers.setNoLater(state.dedupExpiry, dedup.dueMs)
 }
 
-/** Releases the ids of messages that were sent by name to a queue or stream that is deleted or purged. */
+/** Frees the dedup ids of messages that were sent by name to a queue or stream, when it is deleted or purged. */
 export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Pick<Queue, 'id'>): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)

@@ -1,8 +1,8 @@
 /**
- * Detached deliveries, which outlive the session that asked for them. SQS's ReceiveMessage (sqs/commands.ts) needs them,
- * so such a consumer is an *SQS receive*. While the receive waits, it belongs to its session. Once it has got its messages, it moves to
- * `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead letters, queries and
- * checkpoints treat its deliveries like all others, and no connection affects them.
+ * Detached deliveries, which outlive the session that asked for them. SQS's ReceiveMessage (sqs/commands.ts) needs
+ * them, so such a consumer is an *SQS receive*. While the receive waits, it belongs to its session. Once it has got its
+ * messages, it moves to `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead
+ * letters, queries and checkpoints treat its deliveries like all others, and no connection affects them.
  */
 import { defaults } from '../../../wire/limits.ts'
 import type { ReceivedRow } from '../../../wire/model/detached.ts'
@@ -42,8 +42,8 @@ export function copyId({ id }: Queue, range: MessageRange): string {
 }
 
 /**
- * Updates the indexes of in-flight messages. Call it for each message that an SQS receive gets, and again with `isOpen`
- * false when the delivery ends.
+ * Records which SQS receive holds a message, so that a late receipt can find it. Call it for each message that an SQS
+ * receive gets, and again with `isOpen` false when the delivery ends.
  */
 export function indexDelivery(receive: Consumer, range: MessageRange, isOpen = true): void {
   const { queue, batchesKeys } = receive
@@ -70,7 +70,7 @@ export function indexedIds({ queue, prefetch }: Consumer, range: MessageRange): 
 /**
  * Whether SQS receives without `batchesKeys` may get many messages with one key at a time, in any order, as in a
  * standard queue of SQS. They may, unless a setting of the queue asks for an order or a limit, or the queue kept the
- * order of keys before the upgrade.
+ * order of keys before the upgrade to machine version 6.
  */
 export function hasUnorderedReceives({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
   if (!rules.receivesIgnoreKeyOrder || policy?.singleActive === true) return false

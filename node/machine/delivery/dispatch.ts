@@ -24,7 +24,9 @@ import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>
 
-/** Marks the queue for dispatch before the entry ends. */
+/**
+ * Schedules a dispatch from the queue for the end of the entry, if a consumer can take messages. Also calls `onReady`.
+ */
 export function markDirty(state: State, queue: Queue): void {
   state.onReady?.(queue.name)
   if (queue.isDirty || (queue.reserved === undefined && nextInRing(queue) === undefined)) return
@@ -61,7 +63,7 @@ export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue)
   return expiry.slot >= 0 && rules.appliesTtlChanges && backlog.expiresMs <= timeMs
 }
 
-/** Appends the consumer to its ring if it has credit and is not in the ring yet. */
+/** Adds the consumer to its queue's round robin (ring) if it may get more messages, and schedules a dispatch. */
 export function grantCredit(state: State, consumer: Consumer): void {
   const { queue } = consumer
   if (queue.reserved !== undefined && queue.policy?.singleActive !== true)
@@ -73,8 +75,8 @@ export function grantCredit(state: State, consumer: Consumer): void {
 }
 
 /**
- * Cancels the reservation of a busy consumer for a possible poison message if `consumer` is idle and can take it
- * instead.
+ * A busy consumer may be reserved for a possible poison message, and gets nothing else meanwhile. This lifts the
+ * reservation if another `consumer` is idle and can take that message instead.
  */
 function cancelReservation(state: State, reserved: Consumer, consumer: Consumer): void {
   if (reserved.open.size === 0 || consumer.open.size > 0) return
@@ -102,7 +104,10 @@ function isBlocked({ channel }: Consumer): boolean {
   return channel !== undefined && channel.capacity <= 0
 }
 
-/** Adds the channel's consumers to their rings or removes them, if the channel is no longer full or has become full. */
+/**
+ * Removes an AMQP channel's consumers from the round robins of their queues when the channel has reached its shared
+ * prefetch limit, and adds them again when it has room.
+ */
 export function updateChannelRings(state: State, channel: Channel): void {
   const isFull = channel.capacity <= 0
   if (isFull === channel.isFull) return
@@ -119,12 +124,16 @@ export function updateChannelRings(state: State, channel: Channel): void {
   )
   for (const consumer of [...all.slice(next), ...all.slice(0, next)]) {
     grantCredit(state, consumer)
-    // The reserved consumer is in no ring, but may be able to get its possible poison message now.
+    // A consumer that is reserved for a possible poison message does not rejoin the round robin, so schedule a dispatch
+    // for it now that its channel has room.
     if (consumer.queue.reserved === consumer) markDirty(state, consumer.queue)
   }
 }
 
-/** Ends the consumer's role as the reserved or single active consumer, so that the queue can choose another one. */
+/**
+ * Lets the queue choose another consumer if this one is reserved for a possible poison message, or is the single active
+ * consumer.
+ */
 export function releaseRole(state: State, consumer: Consumer): void {
   const { queue } = consumer
   const isReserved = queue.reserved === consumer
@@ -146,7 +155,7 @@ export function nextConsumer(queue: Queue): Consumer | undefined {
   return isGone ? next : undefined
 }
 
-/** With `singleActive`, makes the consumer the active one. */
+/** In a queue with `singleActive`, makes the consumer the only one that gets messages, with a new fencing token. */
 function activate(context: ApplyContext, consumer: Consumer): void {
   const { queue } = consumer
   if (queue.policy?.singleActive !== true || queue.active === consumer) return
@@ -188,7 +197,7 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   const candidate = nextConsumer(queue)
   if ((candidate === undefined && reserved === undefined) || queue.deleted || queue.returning > 0) return false
   if (queue.isPaused) return false
-  // Due messages that are not yet requeued come first, and expired messages must be removed first.
+  // Wait for the timers: messages whose retry delay is over must be requeued first, and expired ones removed.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
   const hasNext =
     backlog.hasNext ||
@@ -216,7 +225,7 @@ function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
   return receive !== undefined && hasUnorderedReceives(state, queue) && queue.backlog.hasUnordered ? receive : undefined
 }
 
-/** Takes the next messages for the consumer, at most `most`. */
+/** Removes up to `most` ready messages from the backlog for this consumer. SQS receives have their own order. */
 function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRange {
   if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
   return queue.backlog.takeForSqsReceive(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
@@ -305,7 +314,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
       continue
     }
     activate(context, consumer)
-    // The ring advances after each message. A sole consumer gets as many messages as it has credit for.
+    // Several consumers take turns message by message. A sole consumer gets as many as it has credit for.
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone && retrying === undefined ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
@@ -327,7 +336,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
       most -= delivered
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.prefetch) leaveRing(consumer)
-    // If the channel has become full, its consumers have left their rings already.
+    // Pass the turn to the next consumer. If the channel has become full, its consumers have left the ring already.
     else if (isInTurn) advanceRing(consumer)
   }
   count(state, queue, counts)
@@ -363,7 +372,10 @@ function deliverFollowing(
   return delivered
 }
 
-/** Completes a receive that has got its messages. */
+/**
+ * Completes a receive call that has got its batch: it gets no more messages, and its client is told their number. The
+ * deliveries of an SQS receive are then detached from the session.
+ */
 function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   consumer.served = true
   leaveRing(consumer)
@@ -380,8 +392,8 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
 }
 
 /**
- * Returns the consumer's batch, and creates it if needed. Returns undefined if the consumer is still in its ring, but
- * its session is no longer attached.
+ * Returns the batch that collects the consumer's deliveries in this dispatch, and creates it if needed. Returns
+ * undefined if the consumer's session is no longer attached.
  */
 function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
   const known = batches.get(consumer)

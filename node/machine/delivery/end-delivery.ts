@@ -23,7 +23,7 @@ import { endJobs } from './results.ts'
 export interface Return {
   /** Why the deliveries end: the consumer released them, their deadline passed, or the consumer has ended. */
   readonly why: 'released' | 'expired' | 'returned'
-  /** The machine time at which they become ready; 0: now. */
+  /** The machine time at which the requeued messages become ready again, or 0 for at once. */
   readonly dueMs: number
   /**
    * `failure`: the handler failed. `crash`: the client crashed, perhaps because of one of the messages. `none`: the
@@ -40,10 +40,13 @@ export interface Return {
   readonly isUnhandled?: boolean
 }
 
-/** Why messages leave the queue. */
+/** Why delivered messages leave their queue for good. `dropped` means that a command, such as a purge, deleted them. */
 type Departure = 'acked' | 'rejected' | 'dropped'
 
-/** Ends the consumer's deliveries in this range of rows, which must all be unacked, and requeues their messages. */
+/**
+ * Ends the consumer's deliveries in these rows of its unacked list, and requeues their messages, or dead-letters those
+ * that have failed too often. All the deliveries must be unacked.
+ */
 export function requeueDelivered(
   context: ApplyContext,
   consumer: Consumer,
@@ -65,8 +68,8 @@ export function requeueDelivered(
 }
 
 /**
- * Ends the consumer's deliveries in this range of rows, which must all be unacked. Their messages leave the queue for
- * good.
+ * Ends the consumer's deliveries in these rows of its unacked list, and removes their messages from the queue. Rejected
+ * messages become dead letters. All the deliveries must be unacked.
  */
 export function removeDelivered(
   context: ApplyContext,
@@ -106,8 +109,8 @@ function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: num
 }
 
 /**
- * Counts a failure or a crash against the messages from `row` on. Then requeues or dead-letters them. The
- * deliveries from `firstRow` on end together.
+ * Counts a handler's failure or a client's crash against delivered messages, then requeues or dead-letters them. `row`
+ * is their place in the consumer's unacked list, and `firstRow` that of the first delivery that ends with them.
  */
 function applyFault(
   context: ApplyContext,
@@ -218,8 +221,8 @@ function maxAttemptsOf(state: State, queue: Queue): number {
 }
 
 /**
- * Requeues the messages, unless they have expired. `isUndone` is true if they are not at fault, so they are delivered
- * next.
+ * Returns messages to the queue, ready at `dueMs`, or expires them if their TTL has ended. `isUndone` means that the
+ * delivery ended through no fault of the messages, so they are delivered next.
  */
 function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = context.state
@@ -229,7 +232,7 @@ function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs
     expire(context, queue, range)
     return
   }
-  // The delay ends no later than the message's TTL.
+  // A retry delay is cut short at the message's expiry, so that the message expires on time.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
   queue.backlog.requeue(range, untilMs, isUndone)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)

@@ -95,7 +95,7 @@ export function postpone(
   state.timers.setNoLater(queue.release, dueMs)
 }
 
-/** The metadata of messages that are not enqueued yet. It stores their TTL, which has not started. */
+/** Returns the metadata for delayed or scheduled messages. It stores their TTL, which starts when they are enqueued. */
 export function pendingMetadata(
   metadata: MessageMetadata | undefined,
   ttlMs: number | undefined,

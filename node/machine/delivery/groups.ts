@@ -31,8 +31,8 @@ import { countsBytes, settleArrivals } from './overflow.ts'
 import { recordUnmatched } from './unmatched.ts'
 
 /**
- * Refills the groups that need it. Call it at the end of an entry. Groups that exceed the entry's budget stay among the
- * dirty queues, and their number is returned.
+ * At the end of an entry, reads messages from the tails of streams into the groups whose consumers wait, and dispatches
+ * them. Groups that exceed the entry's budget stay scheduled for the next entry. Returns their number.
  */
 export function refillGroups(context: ApplyContext): number {
   const { state } = context
@@ -60,7 +60,7 @@ export function refillGroups(context: ApplyContext): number {
     }
   }
   const undispatched = state.dirtyQueues.size
-  // Groups that got no refill in this entry come first in the next one.
+  // Schedule the groups that exceeded the budget for the next entry, first those that got no refill in this one.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
   for (const group of seen) if (backfillSizeOf(state, group) > 0) context.markBackfillDue(group)
   for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
@@ -94,9 +94,9 @@ function isStarved(queue: Queue): boolean {
 }
 
 /**
- * How many messages the leader should propose from a segment. Backfills run ahead of the consumers, since they take
- * time. If the group has a TTL, they wait for a starved consumer as refills do. Otherwise each expiry would make room
- * for more messages that expire.
+ * How many messages the leader should backfill into the group from a segment. Backfills take time, so they normally run
+ * ahead of the consumers. A group with a TTL gets one only when a consumer waits, since otherwise each expiry would
+ * make room for more messages that expire.
  */
 export function backfillSizeOf(state: State, group: StreamGroup): number {
   if (!isBehind(state, group)) return 0
@@ -104,7 +104,7 @@ export function backfillSizeOf(state: State, group: StreamGroup): number {
   return isStarved(group.queue) ? Math.min(REFILL_MESSAGES, roomIn(state, group)) : 0
 }
 
-/** Whether the group has consumers and room, and its next messages are in a segment. */
+/** Whether a stream group needs a backfill: it has consumers and room, and its next messages are in a segment file. */
 export function isBehind(state: State, group: StreamGroup): boolean {
   const { queue, cursor } = group
   const { backlog } = queue
@@ -113,7 +113,7 @@ export function isBehind(state: State, group: StreamGroup): boolean {
   return !(isAhead && backlog.hasNext) && roomIn(state, group) > 0 && sealedPartitionOf(group) !== undefined
 }
 
-/** Returns the next partition in the round robin in which the cursor is in a segment file. */
+/** Returns the next partition, in round-robin order, whose next unread message for the group is in a segment file. */
 export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGroup): number | undefined {
   for (let i = 0; i < partitions.length; i++) {
     const number = (cursor.turn + i) % partitions.length
@@ -143,8 +143,8 @@ export function missedIn(group: StreamGroup, number: number): number {
 }
 
 /**
- * Counts the offsets from `first` up to but not including `end`, without those that are known to have no message for
- * the group.
+ * Counts the messages that a stream group misses if it skips the offsets from `first` up to but not including `end`.
+ * Known transaction markers and aborted, deleted or filtered-out messages do not count.
  */
 export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
   const partition = stream.partitions[number]!
@@ -163,7 +163,8 @@ export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const { length } = queue.backlog
   const most = Math.min(GROUP_MESSAGES_MAX, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
-  // An empty group always has room for one message, since nothing would wake it otherwise.
+  // An empty group always has room for one message. Otherwise it would stall, since no delivery triggers its next
+  // refill.
   if (length === 0) return Math.max(1, most)
   const isFull = cursor.bytesOf(length) >= bytesMax || queuedCopies(state) >= limits.queuedMessagesMax
   return isFull ? 0 : Math.max(0, most - length)

@@ -16,13 +16,13 @@ import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
 /** The most stale keys, whose messages retention has removed, that are cleaned up for each new message. */
 const FORGOTTEN_KEYS_MAX = 16
 
-/** The last message of a key. */
+/** The offset and size of a key's newest message. */
 interface Last {
   readonly offset: number
   readonly bytes: number
 }
 
-/** What the messages that were accepted so far will change in a stream. */
+/** The state that a stream with keys will have once the messages that have passed the checks so far are stored. */
 interface Planned {
   next: number
   moreKeys: number
@@ -34,7 +34,7 @@ interface Planned {
   delayed: number
   delayedCharacters: number
   delayedBytes: number
-  /** The planned last message of each written key. Undefined if the key will be deleted. */
+  /** The newest message of each key that the checked messages write. Undefined if they delete the key. */
   readonly lasts: Map<string, Last | undefined>
 }
 
@@ -48,7 +48,10 @@ export function lastOffsetOf({ keys, compacted, partitions }: Stream, key: strin
   return compacted === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
 }
 
-/** Checks messages in order. Each message is checked as if the previously accepted messages were already stored. */
+/**
+ * Checks a series of messages against the key limits and `expectedOffset` conditions of their streams. Each message is
+ * checked as if those accepted before it were already stored.
+ */
 export class KeyWrites {
   readonly #planned = new Map<Stream, Planned>()
   readonly #state: State
@@ -70,7 +73,8 @@ export class KeyWrites {
    */
   reserve(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
     const { target, streams = [] } = route
-    // Check the target first, so that a conflict is reported rather than the limit of another stream.
+    // Check the stream that the message names first, so that its `expectedOffset` conflict is reported rather than the
+    // limit of another stream.
     let rejection = target && this.#reserve(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
@@ -95,7 +99,7 @@ export class KeyWrites {
     const { compactedValues, compactedValueBytes } = this.#state.streamTotals
     this.#compactedKeys += Number(isNew)
     this.#compactedBytes += moreBytes
-    // Even an overwrite needs a limit, because in a Kafka transaction it adds a pending row until the transaction ends.
+    // Even an overwrite needs a limit, because in a Kafka transaction both values are kept until the transaction ends.
     const keysMax = isNew ? limits.compactedKeysMax : 2 * limits.compactedKeysMax
     const bytesMax = moreBytes > 0 ? limits.compactedBytesMax : 2 * limits.compactedBytesMax
     if (compactedValues + this.#compactedKeys > keysMax) {
@@ -122,7 +126,7 @@ export class KeyWrites {
 
   #reserve(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
     if (stream.maxKeys === 0) return undefined
-    // Clean up stale keys first, which may make room for this message's key.
+    // First forget keys whose messages retention has removed, which may make room for this message's key.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
     const key = stream.compacted === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
     return this.#plan(stream, key, frame.size(i), keyWrite, isLater)

@@ -17,7 +17,7 @@ import { expire, makeDeadLetters } from './dead-letters.ts'
 import { dispatch, watchRemoval } from './dispatch.ts'
 import { overflowOf } from './enqueue.ts'
 
-/** Whether one of the queues may reject a message because of its settings. Runs for each publish. */
+/** Whether the `overflow` of any of the queues rejects publishes when that queue is full. Runs for each publish. */
 export function mayReject(state: State, queues: readonly Queue[]): boolean {
   for (const queue of queues) {
     if (rejects(overflowOf(state, queue))) return true
@@ -95,7 +95,7 @@ export function capacityOf(state: State, queue: Queue, bytes: number): number {
   return Math.min(capacity, maxLength - backlog.waiting, bytes === 0 ? capacity : Math.floor(freeBytes / bytes))
 }
 
-/** Whether the queue needs the sizes of its messages. Runs for each publish. */
+/** Whether the queue must store the size of each message, because of a `maxBytes` limit. Runs for each publish. */
 export function countsBytes(state: State, queue: Queue): boolean {
   if (state.rules.tracksSizesInAllQueues)
     return state.byteLimits > 0 || (state.overrides.size > 0 && state.overrides.limitsBytes)
@@ -118,8 +118,8 @@ export function* rangesBySize(frame: PublishFrame, first: number, range: Message
 }
 
 /**
- * Removes the messages that exceed a length limit, and those with a TTL of 0 that could not be delivered at once.
- * Dispatch runs first.
+ * After messages were enqueued: dispatches what consumers can take, then dead-letters the oldest messages of
+ * 'drop-oldest' queues that still exceed their limits, and expires the undelivered messages with a TTL of 0.
  */
 export function settleArrivals(context: ApplyContext): void {
   const { overLimit } = context
@@ -131,11 +131,11 @@ export function settleArrivals(context: ApplyContext): void {
     context.zeroTtlQueues = undefined
     for (const queue of full) {
       context.work -= 1 + dropFrom(context, queue, context.work)
-      // The timer does the work that exceeds this entry's budget.
+      // If the entry's budget ran out, the queue's overflow timer drops the remaining excess messages.
       if (isOverLimit(context.state, queue)) context.state.timers.setNoLater(queue.overflow, context.state.timeMs)
     }
     for (const queue of left) context.work -= 1 + expireAtOnce(context, queue)
-    // The dead letters may have filled another queue. Dispatch runs before that queue drops messages.
+    // The new dead letters may have overfilled another queue. Let its consumers take them before it drops any.
     dispatch(context)
   }
 }
@@ -144,7 +144,10 @@ function byId(queues: Iterable<Queue>): Queue[] {
   return [...queues].sort((a, b) => a.id - b.id)
 }
 
-/** Removes the messages with a TTL of 0. The timer does the work that exceeds this entry's budget. */
+/**
+ * Expires the undelivered messages with a TTL of 0, and returns their number. The expiry timer handles those that
+ * exceed the entry's budget.
+ */
 function expireAtOnce(context: ApplyContext, queue: Queue): number {
   const { timers, timeMs } = context.state
   const { backlog } = queue

@@ -34,15 +34,21 @@ import { capacityOf } from './overflow.ts'
 
 /** A redrive with `perSecond` moves messages this many times a second, or less often if its rate is lower. */
 const MOVES_PER_SECOND = 10
-/** A redrive with `inOrder` checks this often whether the messages that it waits for are back. */
+/**
+ * A move or redrive with `inOrder` waits while its queue has messages in flight or awaiting a retry, and checks for
+ * them at this interval.
+ */
 const IN_ORDER_CHECK_MS = 500
 /**
- * The extra cost of moving a dead letter that keeps its key, since dead letters from other queues may precede it in its
- * key queue.
+ * The extra work charged for redriving a dead letter that is ordered by its key, since the search for it may have to
+ * pass dead letters with that key from other queues.
  */
 const KEYED_DEAD_LETTER_STEPS = 31
 
-/** Moves the next messages. Returns how many steps it took. `recreate` may create the missing queue of a dead letter. */
+/**
+ * Transfers the next messages of a redrive or move, within `most` units of work, and sets its timer or ends it. Returns
+ * the work done. `recreate` may create the missing queue that a dead letter came from.
+ */
 export function continueRedrive(
   context: ApplyContext,
   redrive: Redrive,
@@ -138,7 +144,10 @@ export function endRedrivesOf(state: State, queue: Queue): void {
   }
 }
 
-/** Frees a slot for a redrive, if necessary, by dropping the oldest finished one. Returns false if all are running. */
+/**
+ * Makes room in the table of redrives (`REDRIVES_MAX`) by forgetting the oldest finished one, if the table is full.
+ * Returns false if all of them are still running.
+ */
 export function freeRedriveSlot({ redrives }: State): boolean {
   if (redrives.size < REDRIVES_MAX) return true
   for (const { id, isDone } of redrives.values()) {
@@ -212,7 +221,8 @@ function movedMetadata(
   if (!rules.tracksTransfers) return resetForMove(metadata)
   const isBack = !isMove && target.name === at
   const moved = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
-  // Keep the source id, since the SQS worker that had the message last may still delete it with its receipt.
+  // Keep the dead letter's id from its original queue, since the SQS worker that had the message last may still delete
+  // it with its receipt.
   const id = metadata?.source?.id
   return id && hasIndexCapacity(target) ? { ...moved, source: { id, keepsKey: false } } : moved
 }

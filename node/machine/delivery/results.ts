@@ -16,7 +16,10 @@ import { type Consumer, type Queue, type State, settingOf, timerFor } from '../s
 /** Results expire at multiples of this time, so that expiry needs at most one log entry a second. */
 const EXPIRY_STEP_MS = 1_000
 
-/** Records the report of item number `item` of the current frame. The delivery must be open. */
+/**
+ * Records the progress, return value or error that a handler reports for an in-flight delivery. `item` is the report's
+ * item number in the current settle frame, which locates the value in the log.
+ */
 export function noteReport(
   context: ApplyContext,
   consumer: Consumer,
@@ -54,7 +57,10 @@ function locate(
   return { index, position: messagePosition(frame, REPORTS_AT + item), bytes: value.length }
 }
 
-/** Stores the results of the deliveries in these open rows. Call it before their messages become dead letters. */
+/**
+ * Stores the job results of the deliveries in these rows of the consumer's unacked list, with the final `state`. Call
+ * it before their messages become dead letters.
+ */
 export function endJobs(
   context: ApplyContext,
   { jobs, open, queue }: Consumer,
@@ -72,7 +78,8 @@ export function endJobs(
     const { index, position, attempts: attempt } = open.rangeAt(row, row + 1)
     const value = state === 'completed' ? job.value : job.error
     const message = state === 'completed' ? undefined : { index, position }
-    // A queue may have had two copies of the message, as dead letters of two other queues.
+    // Delete an earlier failed result for the same log position. The queue may have had two copies of the message, as
+    // dead letters of two other queues.
     deleteResult(context.state, queue, queue.results?.failureOf({ index, position }))
     store(context, queue, rule, { session, sequence, state, attempt, timeMs, wallMs, value, message })
   }

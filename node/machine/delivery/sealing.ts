@@ -18,7 +18,7 @@ import type { State, Stream } from '../state/state.ts'
 import type { Tail } from '../stream/tail.ts'
 import { recordUnmatchedInPartition } from './unmatched.ts'
 
-/** A tail is sealed when it reaches this fraction of the segment size. */
+/** The older half of a tail is sealed when the tail reaches this fraction of the stream's segment size. */
 const TAIL_SHARE = 1 / 4
 /** A segment holds at most this fraction of each retention limit, because its file can only be removed as a whole. */
 const RETENTION_SHARE = 1 / 10

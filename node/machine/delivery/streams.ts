@@ -42,7 +42,8 @@ export interface DueTime {
 }
 
 /**
- * Stores messages with the same envelope in all of the streams. Returns the number of ranges in all streams together.
+ * Appends messages that share their topic, key and priority to all of the streams, or holds them until `due`. Returns
+ * the number of ranges in all streams together.
  */
 export function storeInStreams(
   context: ApplyContext,
@@ -214,7 +215,8 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   const { state } = context
   const { ranges, timer }: StreamDelay = stream.delays[clock]
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
-  // Expire values before appending, so that the result does not depend on which of the two timers fires first.
+  // In a store, expire values before appending the due messages, so that the result does not depend on whether the
+  // expiry timer or the delay timer fires first.
   let appended = stream.compacted === undefined ? 0 : expireCompacted(context, stream, most)
   const marking = [...stream.groups].filter(({ cursor }) => cursor.removedDelayed.size > 0)
   for (let range = ranges.first; range !== undefined && range.dueMs <= nowMs && appended < most; range = ranges.first) {
@@ -256,7 +258,7 @@ export function applyRetention(state: State, stream: Stream): number {
   return stream.partitions.length + stream.groups.size
 }
 
-/** The lowest offset that the limits of count and bytes keep. */
+/** Returns the partition's lowest offset that the stream's retention by count and by bytes keeps. */
 function firstKeptBySize({ retention: { count, bytes } }: Stream, partition: Partition): number {
   const first = Math.max(partition.next - count, partition.bytes >= bytes ? partition.offsetKeeping(bytes) : 0)
   return first >= (partition.grace?.end ?? 0) ? first : 0

@@ -6,7 +6,7 @@
 import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../base/constants.ts'
 import { type Queue, type State, type Stream, settingOf } from '../state/state.ts'
 
-/** How long a transient queue stays while it is empty and unused. */
+/** How long a queue that a Redis push has created is kept while it is empty and unused. */
 export function idleListKeptMs({ asKey }: Queue): number {
   return asKey?.wasPopAMove ? MOVED_LIST_KEPT_MS : IDLE_LIST_KEPT_MS
 }

@@ -61,7 +61,7 @@ export function encodeBackfillFrame(group: number, backfill: Backfill, backfille
   ])
 }
 
-/** Returns undefined if the frame is malformed. Never throws. */
+/** Decodes the backfill frame at byte offset `at`. Returns undefined if it is malformed, and never throws. */
 export function readBackfillFrame(
   bytes: Uint8Array,
   view: DataView,

@@ -63,7 +63,7 @@ function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
   return messages.hasRejects && needed.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)
 }
 
-/** The numbers of the needed messages in each frame. */
+/** Groups ranges of positions by their frame, and converts them to ranges of message numbers within that frame. */
 function rangesByFrame(needed: Ranges): Map<number, Range[]> {
   const found = new Map<number, Range[]>()
   for (const [position, count] of needed) {
@@ -76,7 +76,10 @@ function rangesByFrame(needed: Ranges): Map<number, Range[]> {
   return found
 }
 
-/** Returns the settle frame without the reports that are not needed. Its items and errors stay if an error is needed. */
+/**
+ * Returns a copy of a settle frame with only the job reports that the state still refers to. The frame's settlements
+ * and error texts stay only if one of these texts is still needed.
+ */
 function withNeededReports(frame: Uint8Array, needed: Ranges): Uint8Array {
   const reports = settleReports(viewOf(frame), 0)
   if (reports === undefined || reports.size === 0) return frame

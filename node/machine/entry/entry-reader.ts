@@ -18,13 +18,16 @@ import { CompactFormat, cutFormatOf, frameCount, frameEnd, frameStart } from './
 export const NUMBER_BYTES = 2
 
 export class StoredFrame {
-  /** The number that the frame has in the whole entry. */
+  /** The frame's number in the original entry, before compaction removed any frames. */
   readonly number: number
-  /** Offset of the frame's header. */
+  /** The byte offset of the frame's header in the entry. */
   readonly at: number
   readonly #data: Uint8Array
   readonly #view: DataView
-  /** Offset of the list of message numbers. 0: the row of each message equals its number. */
+  /**
+   * The byte offset of the list with the original numbers of the frame's remaining messages. 0 if there is no list,
+   * because each message still has its original place.
+   */
   readonly #numbersAt: number
   /**
    * Compaction has removed no message with a number below this one, so the row of such a message equals its number.
@@ -42,7 +45,7 @@ export class StoredFrame {
       : new StoredFrame(data, view, row)
   }
 
-  /** Returns the remaining frames. */
+  /** Returns all frames of the entry that compaction has not removed. */
   static all(data: Uint8Array, view: DataView): StoredFrame[] {
     const frames: StoredFrame[] = []
     for (let row = 0; row < frameCount(view); row++) {
@@ -62,19 +65,19 @@ export class StoredFrame {
     this.#wholeRows = this.#numbersAt > 0 || format === CompactFormat.emptied ? 0 : logHeader.count(view, this.at)
   }
 
-  /** The messages of a publish frame, by their rows. */
+  /** A reader for the messages of this publish frame. Use `rowOf` to find a message, since compaction shifts them. */
   get messages(): PublishFrame {
     this.#messages ??= new PublishFrame(this.#data, this.#view, this.at)
     return this.#messages
   }
 
-  /** All remaining messages of a publish frame have numbers below this one. */
+  /** One more than the highest original number among the messages that this publish frame still has. */
   get numbersEnd(): number {
     const count = logHeader.count(this.#view, this.at)
     return this.#numbersAt === 0 ? count : this.#numberAt(count - 1) + 1
   }
 
-  /** Returns the row of the message with this number. Undefined if compaction removed the message. */
+  /** Converts a message's original number to its index in `messages`. Undefined if compaction removed the message. */
   rowOf(message: number): number | undefined {
     return message < this.#wholeRows ? message : this.#searchRow(message)
   }
@@ -94,7 +97,7 @@ function frameNumberAt(view: DataView, row: number): number {
   return view.getUint16(frameEnd(view, row) - NUMBER_BYTES, true)
 }
 
-/** Returns the row that has this number. The numbers rise. */
+/** Binary search among `rows` ascending frame or message numbers. Returns the index of `number`, or undefined. */
 function search(rows: number, number: number, numberAt: (row: number) => number): number | undefined {
   const row = partitionPoint(rows, (each) => numberAt(each) < number)
   return row < rows && numberAt(row) === number ? row : undefined

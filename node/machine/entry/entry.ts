@@ -22,8 +22,8 @@ const CLOCK_BYTES = 8
 
 export interface EntryStamp {
   /**
-   * The machine's time: the last stamp, plus the time that has passed since on the leader's monotonic clock.
-   * Milliseconds.
+   * The machine time in milliseconds: that of the previous entry, plus the time that has passed since on the leader's
+   * monotonic clock.
    */
   readonly timeMs: number
   /**
@@ -59,7 +59,7 @@ export function encodeEntry(stamp: EntryStamp, frames: readonly Uint8Array[]): U
   return entry
 }
 
-/** The stamps of an entry and the bounds of its frames. These are checked, but the contents of the frames are not. */
+/** A parsed log entry: its timestamps and the bounds of its frames. The contents of the frames are not validated. */
 export interface EntryReader {
   readonly view: DataView
   readonly stamp: Required<EntryStamp>
@@ -91,20 +91,20 @@ export function readEntry(data: Uint8Array): EntryReader | undefined {
 }
 
 /**
- * Offset of frame `frame` in an entry that was checked before. It takes a single read, since bodies are fetched one by
- * one.
+ * The byte offset at which a frame starts in an entry that `readEntry` has accepted. It reads only that one offset,
+ * since message bodies are fetched one by one.
  */
 export function frameStart(view: DataView, frame: number): number {
   if (frame > 0) return view.getUint32(HEADER_BYTES + 4 * (frame - 1), true)
   return HEADER_BYTES + 4 * view.getUint16(2, true) + view.getUint32(4, true)
 }
 
-/** Offset behind frame `frame` in an entry that was checked before. */
+/** The byte offset just after a frame, in an entry that `readEntry` has accepted. */
 export function frameEnd(view: DataView, frame: number): number {
   return view.getUint32(HEADER_BYTES + 4 * frame, true)
 }
 
-/** Number of frames in an entry that was checked before. */
+/** The number of frames in an entry that `readEntry` has accepted. */
 export function frameCount(view: DataView): number {
   return view.getUint16(2, true)
 }
@@ -128,12 +128,12 @@ export function readStamp(view: DataView): Required<EntryStamp> {
   return { timeMs: view.getFloat64(8, true), wallMs, clockMs }
 }
 
-/** Wall-clock stamp of an entry that was checked before. */
+/** The wall-clock timestamp of an entry that `readEntry` has accepted. */
 export function entryWallMs(view: DataView): number {
   return view.getFloat64(16, true)
 }
 
-/** Machine time of an entry that was checked before. */
+/** The machine time of an entry that `readEntry` has accepted. */
 export function entryTimeMs(view: DataView): number {
   return view.getFloat64(8, true)
 }

@@ -1,5 +1,6 @@
 /**
- * Fire frames (leader-frame.ts): the leader's proposal to run a schedule with one message, or only to move its due time.
+ * Fire frames (leader-frame.ts): the leader's proposal to run a schedule with one message, or only to move its due
+ * time.
  *
  *     trailer   f64 dueMs | f64 nextMs | f64 scheduledForMs
  *
@@ -50,7 +51,9 @@ export function encodeFireFrame(group: number, firing: Firing, message?: FiredMe
   return encodeLeaderFrame(FrameKind.fire, stamp, builder, [firing.dueMs, firing.nextMs, firing.scheduledForMs])
 }
 
-/** Returns undefined if the frame is malformed. Never throws. */
+/**
+ * Decodes the frame at byte offset `at` that runs a schedule. Returns undefined if it is malformed, and never throws.
+ */
 export function readFireFrame(
   bytes: Uint8Array,
   view: DataView,

@@ -31,12 +31,12 @@ export function encodeLeaderFrame(
 }
 
 export interface LeaderFrame {
-  /** Undefined if the frame has no message. */
+  /** A reader for the frame's messages. Undefined if the frame only moves a cursor or a due time, and has none. */
   readonly published: PublishFrame | undefined
   readonly trailer: readonly number[]
 }
 
-/** Returns undefined if the frame is malformed. Never throws. */
+/** Decodes the messages and trailing numbers of a fire or backfill frame. Returns undefined if it is malformed. */
 export function readLeaderFrame(
   bytes: Uint8Array,
   view: DataView,
@@ -55,7 +55,7 @@ export function readLeaderFrame(
   return { published, trailer }
 }
 
-/** The last number of the trailer, in a frame that was checked before. */
+/** Reads the last number of a leader frame. In a backfill frame, it is the time when the messages were published. */
 export function lastOfTrailer(view: DataView, at: number): number {
   return view.getFloat64(at + logHeader.length(view, at) - NUMBER_BYTES, true)
 }

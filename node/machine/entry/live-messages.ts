@@ -32,7 +32,7 @@ interface ReferencePage {
   isSorted: boolean
 }
 
-/** What a restored state refers to: whole entries, and segments. */
+/** The log entries and stream segments that a restored state refers to, without telling single messages apart. */
 export class LiveEntrySet extends IndexSet {
   readonly segments: StreamSegment[] = []
   /** The log entries in this set that have messages of streams or stores. */
@@ -45,12 +45,12 @@ export class LiveMessages {
   /** The entries that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
   readonly #entries = new IndexSet()
-  /** The entries whose first message is needed. */
+  /** The log entries whose message at position 0 is referenced on its own. This common case costs only one bit. */
   readonly #firsts = new IndexSet()
   readonly #pages = new Map<number, ReferencePage>()
   #isOfMessages = true
 
-  /** The number of entries. */
+  /** The number of log entries that have referenced messages. */
   get size(): number {
     return this.#entries.size
   }
@@ -69,7 +69,7 @@ export class LiveMessages {
     return this.#entries[Symbol.iterator]()
   }
 
-  /** Adds an entry with all its messages. */
+  /** Marks a whole log entry as referenced. From then on the set tracks only whole entries (`tracksMessages`). */
   addEntry(index: number): void {
     this.#entries.add(index)
     this.#isOfMessages = false
@@ -139,7 +139,7 @@ export class LiveMessages {
     const range = (entry * POSITIONS + position) * COUNTS + count - 1
     const last = page.count === 0 ? -1 : page.ranges[page.count - 1]!
     const lastCount = countOf(last)
-    // Messages are mostly added in order, so a range often extends the previous one.
+    // Extend the page's last range if the new one follows it directly. That is common, as messages are added in order.
     if (last >= 0 && last + lastCount * (COUNTS - 1) + count === range && lastCount + count <= COUNTS) {
       page.ranges[page.count - 1] = last + count
       return
@@ -159,12 +159,12 @@ function beginningOf(index: number): number {
   return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
 }
 
-/** The number of messages in a range. `%` is slow for numbers beyond 32 bits. */
+/** Unpacks the message count from a packed range. It avoids `%`, which is slow for numbers beyond 32 bits. */
 function countOf(range: number): number {
   return range - Math.floor(range / COUNTS) * COUNTS + 1
 }
 
-/** Sorts the page if necessary, and returns the first row that is not below `value`. */
+/** Returns the index of the page's first packed range that is not below `value`. Sorts the page first if necessary. */
 function firstRow(page: ReferencePage, value: number): number {
   const { ranges } = page
   if (!page.isSorted) ranges.subarray(0, page.count).sort()

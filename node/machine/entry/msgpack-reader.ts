@@ -31,7 +31,7 @@ export function readFields(bytes: Uint8Array, view: DataView, at: number, length
   return value
 }
 
-/** Returns undefined unless the bytes are exactly one value. */
+/** Decodes MessagePack that has no frame header. Returns undefined unless the bytes are exactly one valid value. */
 export function readValue(bytes: Uint8Array): Value {
   const reader = new Reader(bytes, viewOf(bytes), 0, bytes.length)
   const value = reader.value(0)
@@ -128,7 +128,7 @@ class Reader {
     }
   }
 
-  /** MessagePack writes a field with the value undefined as an extension: type 0, one byte 0. */
+  /** Reads the extension value (type 0, one byte 0) that the encoding library writes for JavaScript's `undefined`. */
   #undefined(): Parsed {
     if (!this.#has(2) || this.#view.getUint16(this.#at) !== 0) return MALFORMED
     this.#at += 2

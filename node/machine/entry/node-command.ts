@@ -10,9 +10,7 @@ import { FrameKind } from '../../../wire/frame.ts'
 import { encodeCommandFrame } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 
-/**
- * One incarnation of a node's process. The boot id increases with each start of the node, and is synced to its disk.
- */
+/** Identifies one run of a node's process. The boot id increases with each start of the node, and is synced to disk. */
 export interface Boot {
   readonly node: string
   readonly bootId: number

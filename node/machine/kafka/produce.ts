@@ -31,7 +31,10 @@ import { partitionKey, type StoredBatch } from './state/producers.ts'
 
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
 
-/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
+/**
+ * Applies a Kafka record batch, and records its outcome. Returns the number of the first message that was not
+ * processed: the batch is stored or rejected whole, or left whole for the client to send again.
+ */
 export function applyProduce(
   context: ApplyContext,
   session: Session,

@@ -23,7 +23,7 @@ const NOTHING: Ranges = []
 export interface Loss {
   /** The deliveries that may have been handed to a handler. Undefined: any of them. */
   readonly handedOver?: Ranges | undefined
-  /** The client has presumably crashed. */
+  /** The client has presumably crashed, so a message that it was handling may be a poison message. */
   readonly isCrash?: boolean
   /** The queue stays, even if it is not durable and this was its last consumer. */
   readonly keepsQueue?: boolean
@@ -121,8 +121,8 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
 }
 
 /**
- * Stops deliveries to the consumer, and leaves its unacked ones in flight. It then behaves like a served receive: it
- * ends when they are settled, and does not keep a non-durable queue alive.
+ * Stops deliveries to the consumer, and leaves its unacked ones in flight, as AMQP's `basic.cancel` does. The consumer
+ * ends when they are settled, and no longer keeps a non-durable queue alive.
  */
 export function retireConsumer(state: State, consumer: Consumer): void {
   const { queue } = consumer
@@ -137,14 +137,20 @@ export function retireConsumer(state: State, consumer: Consumer): void {
   if (!queue.durable && queue.consumers.size === queue.receives) deleteQueue(state, queue)
 }
 
-/** Call it after deliveries have ended. Grants credit again, or ends a served receive that has no deliveries left. */
+/**
+ * Call it after some of a consumer's deliveries have ended. The consumer may then get more messages. A receive call
+ * that has got its batch ends instead, once it has no deliveries left.
+ */
 export function updateCredit(state: State, consumer: Consumer): void {
   if (consumer.channel !== undefined) useChannel(state, consumer.channel)
   if (!consumer.served) grantCredit(state, consumer)
   else if (consumer.open.size === 0 && !consumer.ended) endConsumer(state, consumer)
 }
 
-/** Starts to requeue all unacked deliveries except `held`. They count as requeued at once; deferred work moves them. */
+/**
+ * Schedules deferred work that requeues the consumer's unacked deliveries, except those that its client still holds
+ * (`held`). From now on they no longer count as in flight, and the queue does not dispatch until they are requeued.
+ */
 export function startReturn(state: State, consumer: Consumer, held: Ranges, loss: Loss): void {
   if (consumer.open.size === 0) return
   if (consumer.held !== undefined) {
@@ -161,8 +167,8 @@ export function startReturn(state: State, consumer: Consumer, held: Ranges, loss
 }
 
 /**
- * The cost of scanning the consumer's unacked deliveries. It must be equal on a replica that was restored from a
- * checkpoint, which keeps no holes.
+ * The work charged for scanning the consumer's unacked deliveries. It leaves out the empty rows of settled deliveries,
+ * because a replica that was restored from a checkpoint lacks them and must charge the same.
  */
 function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
@@ -204,7 +210,7 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
   }
   const end = open.endRow
   const work = scanWork(state, consumer)
-  // Since version 4, deliveries that are about to return for another reason cannot expire as well.
+  // Since machine version 4, deliveries that already wait to be requeued, as after a disconnect, cannot time out too.
   const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRange(held, open.deliveryAt(row)))
   const forcedFailureRow = forcedFailureRowOf(consumer)
@@ -252,14 +258,15 @@ function expireRows(
 }
 
 /**
- * Returns the row whose timeout counts as a failure even if no handler was reported to have started it, or -1 (see
- * UNSTARTED_ATTEMPTS_MAX). Only the oldest delivery qualifies, since later ones may merely have waited behind it.
+ * Returns the row of the consumer's oldest delivery if it has had `UNSTARTED_ATTEMPTS_MAX` attempts, or else -1. Its
+ * timeout counts as a failure even if the client has not reported that a handler started it. Later deliveries never
+ * qualify, since they may merely have waited behind it.
  */
 function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
   return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
 }
 
-/** Ends one consumer of a deleted queue and notifies its session. */
+/** Ends a consumer whose queue was deleted or whose permission was revoked, and tells its client the reason. */
 export function cancelConsumer(
   context: ApplyContext,
   consumer: Consumer,

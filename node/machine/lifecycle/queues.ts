@@ -38,7 +38,7 @@ export function createQueue(
   return queue
 }
 
-/** Replaces the settings that applications have declared. */
+/** Replaces the queue's declared settings (not the overrides), and updates the counters that depend on them. */
 export function changeSettings(state: State, queue: Queue, settings: StoredQueueSettings): void {
   countSettings(state, queue, -1)
   queue.settings = settings
@@ -61,7 +61,7 @@ export function countSettings(state: State, queue: Queue, change: 1 | -1): void 
   else if (sources.delete(queue) && sources.size === 0) state.deadLetterSources.delete(deadLetter)
 }
 
-/** Whether other queues name this one for their dead letters. */
+/** Whether the `deadLetter` setting of another queue, or of an override, names this queue or stream. */
 export function isWanted({ overrides }: State, { name, deadLetterOf }: Pick<Queue, 'name' | 'deadLetterOf'>): boolean {
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
@@ -74,8 +74,8 @@ export function isIdleList(state: State, queue: Queue): boolean {
 }
 
 /**
- * Call it when these settings no longer apply. Restarts the idle expiry of the dead-letter queue that they name, unless
- * another queue still names it.
+ * Call it with a queue's or override's former settings. Restarts the idle expiry of the dead-letter queue that they
+ * name, unless another queue still names it.
  */
 export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined

@@ -8,12 +8,12 @@ import { type Batch, type Deliver, deliverEffect, describeRows, emptyBatch } fro
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
 
-/** The maximum number of rows of one deliver effect. */
+/** The most deliveries in one `deliver` effect when unacked deliveries are sent again. */
 const ROWS_MAX = 1024
 
 /**
- * For each session that is attached to this boot, in the order of epochs: first its last applied sequence and its
- * outcomes, then its unacked deliveries.
+ * Yields the effects that bring a node's clients up to date after it has installed a checkpoint. Each session of this
+ * boot gets its last applied sequence number and its outcomes, then its unacked deliveries.
  */
 export function* resumeEffects(state: State, node: string, bootId: number): IterableIterator<Effect> {
   const boot = state.boots.get(node)
@@ -26,8 +26,8 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
 }
 
 /**
- * Returns the effects for the session's unacked deliveries, served receives and suspended consumers. There are none if
- * the session is not attached.
+ * Yields the effects that a session's client may have missed: its unacked deliveries, the completions of its receive
+ * calls, and the suspensions of its consumers. There are none if the session is not attached.
  */
 export function* owedEffects(session: Session): IterableIterator<Effect> {
   if (currentAttachment(session) === undefined) return

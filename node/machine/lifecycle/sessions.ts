@@ -42,7 +42,10 @@ interface Requester {
   readonly user: string
 }
 
-/** Creates and attaches a session. A repeated nonce gets the same session, while that connection is still attached. */
+/**
+ * Creates and attaches a session. A duplicate of the node's command, which has the same nonce, gets the same session as
+ * long as that is still attached to the same connection.
+ */
 export function openSession(
   context: ApplyContext,
   requester: Requester,
@@ -123,15 +126,16 @@ export function attachSession(
   if (excess !== undefined) return excess
   const boot = bootFor(context, requester.node, requester.bootId)
   if (!(boot instanceof BootState)) return boot
-  // A new boot of the session's node may just have invalidated the attachment. The reason is then 'nodeLost'.
+  // End the previous attachment. If this command has just revealed a new boot of the session's node, `detachSession`
+  // reports the reason 'nodeLost' instead of 'moved'.
   if (session.attached !== undefined) detachSession(context, session, 'moved')
   session.connection = requester.connection
   attachTo(context, session, boot)
   returnAllBut(state, session, held, {})
   for (const consumer of session.consumers.values()) {
-    // None of the receive's messages reached the client. End the receive, since the client starts a new one.
+    // The reconnected client holds none of this receive call's messages. End the receive, as the client starts anew.
     if (consumer.served && consumer.held?.length === 0) endConsumer(state, consumer)
-    // The notice of a suspension may have been lost with the previous connection.
+    // Resume a suspended consumer: its client may have missed the notice, and would then never resume it.
     else unsuspend(state, consumer)
   }
   notifyAttached(context, session, requester)
@@ -143,8 +147,8 @@ function supersededBy(session: Session): AttachRejection {
 }
 
 /**
- * Starts the session's lease and grace period. If its boot has ended, they count from then, and the reason is
- * 'nodeLost'.
+ * Detaches the session from its connection, and starts its lease and grace period. If its node's boot has ended or was
+ * lost, both count from that moment, and the reason is 'nodeLost'.
  */
 export function detachSession(context: ApplyContext, session: Session, reason: DetachReason): void {
   const { state } = context
@@ -166,8 +170,8 @@ export function detachSession(context: ApplyContext, session: Session, reason: D
 }
 
 /**
- * Ends the grace period of a detached session: requeues its unacked deliveries, except those that the client asked to
- * keep.
+ * Ends the grace period of a detached session: requeues its unacked deliveries as after a crash, except those that the
+ * client has asked to keep across a disconnect.
  */
 export function endGrace(state: State, session: Session): void {
   state.timers.stop(session.grace)
@@ -188,8 +192,8 @@ function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
 }
 
 /**
- * Returns the latest deadline of the deliveries that the client has asked to keep, or the current time if that is
- * later.
+ * Returns the latest deadline of the deliveries that the client has asked to keep across a disconnect, or the current
+ * time if that is later.
  */
 export function keptUntilMs({ timeMs }: State, session: Session): number {
   let latestMs = timeMs
@@ -219,7 +223,7 @@ export function closeSession(context: ApplyContext, session: Session, reason: De
   return work
 }
 
-/** Deletes one exclusive queue of an ended session. False when there is none left. */
+/** Deletes one exclusive queue of an ended session. Returns whether the session has further ones. */
 export function deleteNextExclusive(state: State, session: Session): boolean {
   for (const queue of session.exclusiveQueues) {
     deleteQueue(state, queue)
@@ -268,7 +272,10 @@ function voidAttachments(context: ApplyContext, boot: BootState, below: number):
   context.state.work.push({ type: 'detachBoot', about: boot })
 }
 
-/** Returns the node's latest boot. A higher boot id creates a new one. */
+/**
+ * Returns the state of this boot of the node. A new, higher boot id replaces the previous boot and invalidates its
+ * attachments. An older boot id is rejected, as is a new node beyond `NODES_MAX`.
+ */
 function bootFor(context: ApplyContext, node: string, bootId: number): BootState | AttachRejection {
   const { boots } = context.state
   const latest = boots.get(node)

@@ -21,8 +21,8 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
 }
 
 /**
- * Settles the unacked deliveries of one range, and lists the other deliveries of the range in `stale`. Returns the work
- * done, in rows. The scan stops after the last open row. How the work is counted is part of the machine version.
+ * Applies a settlement to the consumer's unacked deliveries in one range of delivery numbers. The numbers that the
+ * consumer no longer holds are added to `stale`. Returns the work done, whose formula depends on the machine version.
  */
 export function settleRange(
   context: ApplyContext,

@@ -49,7 +49,10 @@ function heldBy(consumer: Consumer, wanted: MessageRange): Located | undefined {
   return undefined
 }
 
-/** Deletes the message. If it kept its key busy, the key is free at once, as after a visibility timeout. */
+/**
+ * Deletes one message from the queue, and tells its consumer if it is in flight. The next message with its key may then
+ * be delivered at once, as after a visibility timeout.
+ */
 export function removeMessage(context: ApplyContext, queue: Queue, message: Located): void {
   const { state } = context
   if (message.is === 'in-flight') {

@@ -18,16 +18,16 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
   }
   const { index, position, dueMs, isByClock } = unread
   const { first } = stream.delays[isByClock ? 'wall' : 'machine'].ranges
-  // Delayed ranges leave the heap in sorted order. So the message is still delayed unless it sorts before the first
-  // range.
+  // The stream appends delayed messages in the order of due time and log position. So this message is still delayed
+  // unless it sorts before the first range that still waits.
   const isDelayed =
     first !== undefined && (dueMs - first.dueMs || index - first.index || position - first.position) >= 0
   return isDelayed && !cursor.removedDelayed.has(index, position)
 }
 
 /**
- * Marks the messages as removed, and returns how many handles named an unread message. If the handles might exceed a
- * limit, it removes none and returns a rejection.
+ * Marks unread messages so that the stream group skips them, and returns their number. If the handles might exceed the
+ * limit on such marks, for the group or the cluster, it marks none and returns a rejection.
  */
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group

@@ -5,8 +5,8 @@ import { protocolLags } from '../protocols.ts'
 import type { State } from '../state/state.ts'
 
 /**
- * Yields the rows of each group whose name comes after `after`, in the order of names. A group has a row for each of
- * its streams, or just for the stream `only`. Entries may be applied between two groups.
+ * Yields the lag statistics of each Kafka or Redis group whose name comes after `after`, in the order of names: one row
+ * for each of its streams, or just for the stream `only`. Entries may be applied between two groups.
  */
 export function* consumerGroupStats(state: State, after = '', only?: string): Generator<ConsumerGroupStats[]> {
   const protocols = protocolLags.map((lagsOf) => lagsOf(state))

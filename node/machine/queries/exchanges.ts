@@ -82,7 +82,7 @@ function conditionOf({ key, arguments: values }: QueueBinding): Pick<ExchangeTar
   return { key, ...(values !== NO_HEADERS && { arguments: values }) }
 }
 
-/** Compares rows with the same fields, which are all strings. */
+/** A comparator that sorts the listed bindings by the values of their fields, in the order of the fields. */
 function byTexts(a: object, b: object): number {
   const [first, second] = [Object.values(a).join('\0'), Object.values(b).join('\0')]
   return first === second ? 0 : first < second ? -1 : 1

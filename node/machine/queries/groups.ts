@@ -29,8 +29,8 @@ function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly nu
 }
 
 /**
- * Counts the group's unread messages in all partitions for the outcome of a command. How they are counted depends on
- * the machine version.
+ * Counts a stream group's unread messages for a command's result, which must be the same on all replicas. Before
+ * machine version 6, every unread offset counts, even one without a message for the group.
  */
 export function unreadBy(
   { rules }: State,

@@ -6,7 +6,9 @@ import { type Queue, type State, settingOf } from '../state/state.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
 
-/** A job whose value is still a reference into the log. */
+/**
+ * A running or finished job. Its progress, return value or error is a log position that the caller still has to read.
+ */
 export interface StoredJob extends Omit<JobRow, 'value' | 'omitted'> {
   readonly value: ReportedValue | undefined
 }
@@ -59,7 +61,9 @@ export class QueueJobs {
     return this.#queue.results?.latest(most).map(jobOf) ?? []
   }
 
-  /** Returns up to `most` running jobs, consumer by consumer. With `id` it scans for that job. */
+  /**
+   * Returns up to `most` running jobs with their progress, consumer by consumer. With `id`, only that job is returned.
+   */
   running(most: number, id?: JobId): StoredJob[] {
     const found: StoredJob[] = []
     for (const { jobs, open, held } of this.#queue.consumers.values()) {

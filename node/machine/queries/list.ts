@@ -90,8 +90,8 @@ function* listDelayed(
 }
 
 /**
- * Offers the ranges of a sorted list to the page until it has enough. `offer` returns how many messages of a range come
- * after the cursor.
+ * Passes the ranges of a sorted list to `offer`, from the page's cursor on, until they could fill the page. `offer`
+ * returns how many messages of a range come after the cursor.
  */
 function* listSorted(
   messages: SortedMessages,
@@ -127,7 +127,7 @@ interface Row {
   readonly describe: () => QueuedCopy
 }
 
-/** Collects the first messages after a cursor, from lists in any order. */
+/** Builds one page of a queue's listing: the first `most` messages after a cursor, which may be added in any order. */
 class ListPage {
   readonly most: number
   readonly #after: ListCursor
@@ -145,7 +145,7 @@ class ListPage {
     return this.#after[3]
   }
 
-  /** Counts scanned rows. Returns true if the caller should yield. */
+  /** Counts rows that the listing has scanned. Returns true when it is time to yield to the event loop. */
   isSliceOver(rows = 1): boolean {
     this.#scanned += rows
     if (this.#scanned < ROWS_PER_SLICE) return false
@@ -167,12 +167,14 @@ class ListPage {
     return (rank - after[0] || major - after[1]) >= 0 && (rank - last[0] || major - last[1]) <= 0
   }
 
-  /** Whether no message of the range comes after the cursor. */
+  /** Whether the whole range sorts at or before the page's cursor, and so belongs to earlier pages. */
   isPassed(rank: number, range: MessageRange): boolean {
     return !this.isAfterCursor(rank, enqueuedAt(range), numberOf(range) + range.count - 1)
   }
 
-  /** Whether a message after the cursor may be on the page, as far as is known yet. */
+  /**
+   * Whether a message with this sort key still fits on the page: the page is not full of messages that sort earlier.
+   */
   admits(rank: number, major: number, minor: number): boolean {
     return compare(rank, major, minor, this.#last) < 0
   }

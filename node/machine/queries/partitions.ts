@@ -22,7 +22,9 @@ export class PartitionView {
     return this.#stream.id
   }
 
-  /** In a compacted partition, not every offset from `first` on has a message. */
+  /**
+   * The partition's first, stable and next offsets. In a compacted partition, not every offset between has a message.
+   */
   get offsets(): PartitionOffsets {
     const { compacted, stable, next } = this.#partition
     const endsWithDeletion = this.#stream.maxBytes > 0 || (compacted !== undefined && compacted.completeFrom >= stable)
@@ -44,8 +46,8 @@ export class PartitionView {
   }
 
   /**
-   * Returns an offset before which all messages have earlier timestamps, or the segment in which that offset is. For a
-   * compacted partition it scans, and yields after each time slice.
+   * Finds where a read from `timestampMs` on must start. Returns an offset before which all messages are earlier, or
+   * the segment file that the caller must search for it. For a compacted partition it scans in time slices.
    */
   *findTimestamp(timestampMs: number): Generator<undefined, number | StreamSegment> {
     const { compacted, next } = this.#partition

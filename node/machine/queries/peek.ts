@@ -15,12 +15,12 @@ export interface PeekedMessages {
   readonly deaths: readonly (readonly DeadLetterRecord[] | undefined)[]
 }
 
-/** Selects dead letters. Without a filter all messages match. */
+/** Restricts a peek or listing to certain dead letters. If no field is set, all messages match. */
 export interface DeadLetterFilter {
   /** The queue that the dead letters came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
-  /** Selects dead letters by their latest record. */
+  /** If set, only dead letters match, and only those whose latest dead-letter record passes this test. */
   readonly isVisible?: ((record: DeadLetterRecord) => boolean) | undefined
 }
 

@@ -98,7 +98,7 @@ export interface OldestMessage {
   readonly wallMs?: number
 }
 
-/** A dead letter's age counts from its dead-lettering, and that of any other message from its publish. */
+/** Returns when a message began to wait: at its dead-lettering for a dead letter, and otherwise at its publish. */
 function beginningOf({ index, orderIndex, metadata }: MessageRange): OldestMessage {
   const record = metadata?.isDead ? metadata.deaths[0] : undefined
   return record === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: record.wallMs }

@@ -20,12 +20,12 @@ import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
 import { wallOf } from './stats.ts'
 
-/** Rows that are scanned in one time slice: one or two milliseconds. */
+/** How many rows a query scans before it yields to the event loop. They take one or two milliseconds. */
 export const ROWS_PER_SLICE = 16 * 1024
 
 type StateFields = 'state' | 'untilMs' | 'sinceMs' | 'consumer' | 'client' | 'node'
 
-/** Describes a message in a queue, without the fields that only the log has. */
+/** Describes a message in a queue by what the state knows. Its id, topic and body must be read from the log. */
 export interface QueuedCopy extends Pick<QueuedMessage, StateFields | 'handle' | 'attempt' | 'isDead' | 'failures'> {
   readonly deaths: readonly DeadLetterRecord[]
   readonly lastError: ErrorLocation | undefined
@@ -65,10 +65,10 @@ export function heldCopy(state: State, { id, session }: Consumer, open: UnackedD
   }
 }
 
-/** A list of delayed messages. */
+/** One of a queue's three lists of delayed messages: those awaiting a retry, published with a delay, or scheduled. */
 export interface DelayedList {
   readonly messages: SortedMessages
-  /** True: its due times are those of the wall clock. False: machine times. */
+  /** True if the list's due times are wall-clock times, and false if they are machine times. */
   readonly isByClock: boolean
   /**
    * Whether the range's messages belong to this queue. It is false for dead letters that only wait in the list until
@@ -135,8 +135,8 @@ export function* entriesOf(state: State, queue: Queue, onlyBackfilled = false): 
 }
 
 /**
- * Visits the queue's ranges of ready, delayed and in-flight messages. It may skip a range for whose log index `test`
- * returns false.
+ * Calls `visit` for the queue's ranges of ready, delayed and in-flight messages. `test` is only a shortcut: ranges for
+ * whose log index it returns false may be skipped.
  */
 function* visitQueue(
   state: State,
@@ -250,7 +250,9 @@ export class UnreadView {
     return byIndex
   }
 
-  /** Returns one copy for each group that will read the message at this position. */
+  /**
+   * Describes the message at this stream position once for each group that has yet to read it and matches its topic.
+   */
   copiesAt(position: UnreadPosition, topic: string): UnreadCopy[] {
     const due = 'dueMs' in position && {
       untilMs: Math.round(position.isByClock ? position.dueMs : wallOf(this.#state, position.dueMs)),

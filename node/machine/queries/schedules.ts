@@ -16,7 +16,10 @@ const PAGE_CHARS = 1024 * 1024
 /** An upper bound for the characters of a schedule's definition, not counting its message. */
 const ROW_CHARS = 1_500
 
-/** Returns why a run would reach no queue now. `charge` is called with the cost of routing. */
+/**
+ * Returns why the schedule's message would be rejected if it were published now, such as a full or missing queue.
+ * `charge` is called with the cost of routing.
+ */
 export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: number) => void): Rejection | undefined {
   const routed = routeOfSchedule(state, schedule)
   charge?.(routed.cost ?? 0)
@@ -49,13 +52,13 @@ export function problemOf(state: State, schedule: Schedule, nowMs: number): Sche
   return dueMs < nowMs - TOLERANCE_MS ? { kind: 'late', message: 'a run is overdue' } : undefined
 }
 
-/** Returns the schedules whose ids come after this one, in their order. */
+/** Returns the schedules whose names sort after `after`, in the order of their names. */
 export function schedulesAfter({ schedules }: State, after: string): Schedule[] {
   const all = [...schedules].filter(({ definition }) => definition.schedule > after)
   return all.sort((a, b) => (a.definition.schedule < b.definition.schedule ? -1 : 1))
 }
 
-/** Returns a page of the definitions after this id, and whether it is the last one. */
+/** Returns one page of exported schedules, those whose names sort after `after`, and whether it is the last page. */
 export function definedSchedules(state: State, after: string): { rows: ScheduleDefinition[]; isLast: boolean } {
   const rows: ScheduleDefinition[] = []
   let characters = 0

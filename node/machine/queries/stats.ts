@@ -28,7 +28,7 @@ export interface SessionInfo {
   readonly user: string
   /** Undefined while the session is detached. */
   readonly attachment: Attachment | undefined
-  /** Highest connection number that was attached so far. */
+  /** The number of the client's latest connection that was attached. The client raises it with each reconnect. */
   readonly connection: number
   readonly lastSequence: number
   /** Number of consumers, including calls of `receive` that wait or hold messages. */
@@ -46,7 +46,10 @@ export function statsOf(state: State, queue: Queue): QueueStats {
   return { ...statsWithoutBindingsOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
 }
 
-/** The effective settings and the number of ready messages. Unlike `statsWithoutBindingsOf`, it does not count the consumers. */
+/**
+ * Returns the queue's effective settings and its number of ready messages. It is cheaper than `statsWithoutBindingsOf`,
+ * since it does not count the consumers.
+ */
 export function queueInfoOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
   const { durable, owner, settings } = queue
   const ready = readyIn(queue)
@@ -120,7 +123,7 @@ export function countsOf(queue: Queue): { readonly ready: number; readonly consu
   return { ready: queue.backlog.ready + queue.backlog.possiblePoison, consumers: countPresent(queue) }
 }
 
-/** Counts the consumers whose clients are connected, or will soon be again. */
+/** Counts the queue's consumers whose clients are connected or within their grace period. Receives do not count. */
 export function countPresent(queue: Queue): number {
   // Skip the scan if all consumers are receives. A queue that only SQS clients read may have very many of them.
   if (queue.consumers.size === queue.receives) return 0
@@ -129,7 +132,7 @@ export function countPresent(queue: Queue): number {
   return count
 }
 
-/** Whether the client of the consumer is connected, or will soon be again. */
+/** Whether the consumer's client is connected, or has disconnected and is still within its grace period. */
 export function isPresent({ session }: Consumer): boolean {
   return session.attached !== undefined || session.grace.slot >= 0
 }

@@ -5,7 +5,7 @@ import { prefixIn, prefixOf } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
 import type { State } from '../state/state.ts'
 
-/** The maximum number of queues, of streams and of exchanges that `contentsOf` names. */
+/** The most names in each of the lists of queues, streams and exchanges that describe a virtual host's contents. */
 const NAMES_MAX = 1_000
 
 /** The names of the virtual hosts other than `/`, sorted. */

@@ -16,7 +16,10 @@ type Scope = Pick<WriteScope, 'context' | 'session'>
 
 const groupActions = { moveGroup: 'seekGroup', deleteGroup: 'deleteConsumerGroup', deleteConsumer: 'deleteConsumer' }
 
-/** Applies the operation, and reports it if it removes data from a list or a stream. */
+/**
+ * Applies a Redis operation, and writes it to the audit log if it removes data from a list or a stream, changes its
+ * TTL, or moves or deletes a group or consumer.
+ */
 export function audited(scope: WriteScope, operation: Operation, apply: () => Result): Result {
   const line = scope.state.rules.reportsAllProtocols ? lineOf(scope.state, operation) : undefined
   const result = apply()
@@ -30,8 +33,8 @@ export function audited(scope: WriteScope, operation: Operation, apply: () => Re
 }
 
 /**
- * Reports the operations of a transaction that was rejected as a whole. Operations that add messages are only counted,
- * like other rejected publishes.
+ * Writes the operations of a rejected transaction to the audit log. Operations that add messages are left out: like
+ * other rejected publishes, they only count in the metrics.
  */
 export function auditRejection(scope: Scope, operations: readonly Operation[], code: string): void {
   const { state } = scope.context

@@ -1,4 +1,6 @@
-/** The state of Redis's lists and streams in a checkpoint: entry ids, deleted entries, groups, expiry and blocked pops. */
+/**
+ * The state of Redis's lists and streams in a checkpoint: entry ids, deleted entries, groups, expiry and blocked pops.
+ */
 import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
 import { concat, type Found, flatMap, map } from '../checkpoint/capture-steps.ts'
@@ -123,7 +125,8 @@ export const redisSections = {
         if (object.asKey !== undefined) objects.push(object)
         yield undefined
       }
-      // The rows are sorted because a restore changes the position of the default dead-letter queue among the queues.
+      // Sort by id, so that all replicas write the same rows. The order of the map of queues would not do, since a
+      // restore changes the place of the default dead-letter queue in it.
       objects.sort((a, b) => a.id - b.id)
       yield* map(objects, (object) => {
         const key = keyStateOf(object)

@@ -53,8 +53,8 @@ export function recountAsRouted({ rules, totals }: State, copies: number): void 
 }
 
 /**
- * Reliable workers receive a job with LMOVE and finish it with LREM. Each of these counts as a delivery and an
- * acknowledgement, like a pop.
+ * Recounts messages that LMOVE has moved or LREM has dropped as delivered and acknowledged, like popped ones. Reliable
+ * workers receive a job with the first command and finish it with the second.
  */
 export function recountAsPopped({ rules, totals }: State, previous: 'moved' | 'dropped', count: number): void {
   if (!rules.reportsAllProtocols) return

@@ -14,7 +14,10 @@ import { transactionsOf } from './checks/validate.ts'
 import { countMessages } from './counters.ts'
 import { applyTransactions } from './transactions.ts'
 
-/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
+/**
+ * Applies the transactions of a Redis pipeline, and emits their results. Returns the number of the frame's first
+ * message that was not processed, which is `from` if the entry has no budget left for the pipeline.
+ */
 export function applyPipeline(
   context: ApplyContext,
   session: Session,

@@ -110,7 +110,7 @@ export const consumerSections = {
       }),
     restore({ consumer, ...options }) {
       Object.assign(consumer, options)
-      // A consumer that has ended is no longer in its queue.
+      // An ended consumer is in the checkpoint only for its pending requeue, and no longer counts in its queue.
       if (consumer.isExclusive && !consumer.ended) consumer.queue.exclusiveConsumers++
     },
   }),
@@ -130,7 +130,10 @@ export const consumerSections = {
   started: deliverySet('started'),
 } satisfies Sections
 
-/** Ranges of deliveries that a consumer has only while its requeue is pending. */
+/**
+ * Declares the section for one of the two lists of delivery ranges that a consumer has during a pending requeue: those
+ * that its client still holds (`held`), or those that may have reached a handler (`handedOver`).
+ */
 function deliveryRanges(field: 'held' | 'handedOver'): SectionCodec {
   return table({
     columns: { consumer: consumerById, first: integer, count: integer },

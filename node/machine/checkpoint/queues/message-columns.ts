@@ -62,7 +62,10 @@ function hasFlag(flags: number, value: number): boolean {
 /** The properties of a section that change how its messages are stored. */
 interface RowFormat {
   readonly machineVersion: number
-  /** The rows are messages that were never delivered, in their order. */
+  /**
+   * True for the section `ready`, whose messages were never delivered. Machine version 3 stores them in log order, so
+   * the differences of their log indexes need no sign.
+   */
   readonly isReady: boolean
 }
 
@@ -72,19 +75,26 @@ export class MessageColumnWriter {
   #index = 0
   #metadata: MessageMetadata | undefined
 
-  /** Adds the bodies and errors that the messages need to `references`. */
+  /**
+   * The writer adds the log positions of the messages' bodies and error texts to `references`, so that they are kept.
+   */
   constructor(format: RowFormat, references: LiveMessages) {
     this.#format = format
     this.#references = references
   }
 
-  /** Begins a piece. Its first row does not depend on the row before. */
+  /**
+   * Resets the delta encoding at the start of a piece (the part of a section in one chunk), which must decode alone.
+   */
   begin(): void {
     this.#index = 0
     this.#metadata = undefined
   }
 
-  /** Writes the first of `count` adjacent messages. */
+  /**
+   * Writes the log position, order key and metadata of a range's first message, and records all `count` messages of the
+   * range as referenced.
+   */
   write(out: ChunkWriter, { index, position, orderIndex, orderNumber, metadata }: MessageColumns, count: number): void {
     const ahead = index - this.#index
     this.#index = index

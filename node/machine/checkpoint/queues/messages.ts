@@ -19,7 +19,7 @@ import type { Rows } from '../rows.ts'
 import type { SectionCodec, Sections } from '../table.ts'
 import { MessageColumnReader, type MessageColumns, MessageColumnWriter } from './message-columns.ts'
 
-/** The measured cost of writing a row, in the unit of `TABLE_WORK`. */
+/** The measured cost of encoding a row for an unacked delivery, relative to the cheapest row (`READY_WORK`). */
 const OPEN_WORK = 4
 const HEAP_WORK = 12
 const READY_WORK = 1
@@ -171,8 +171,9 @@ function restoreOpen(from: ChunkReader, rows: number, into: Restoration): void {
 }
 
 /**
- * Before the rule `ordersRefusedPublishes`, a message that a full queue refused and dead-lettered was enqueued before
- * the later messages of the same frame, although its order key sorts after them.
+ * Whether two ready ranges are out of order in the one way that a restore must accept. Before the rule
+ * `ordersRefusedPublishes`, a message that a full queue refused and dead-lettered was enqueued before the later
+ * messages of the same frame, although its order key sorts after them.
  */
 function followsRefused(range: MessageRange, before: MessageRange): boolean {
   return range.orderIndex === 0 && before.orderIndex === range.index && before.index === range.index
@@ -229,7 +230,8 @@ class OpenRows implements Rows {
     out.number(delivery - this.#delivery)
     this.#messageColumns.write(out, message, message.count)
     const startMs = this.#hasStarts ? open.startAt(row) : 0
-    // The deliveries of one entry have the same times, so the times are written only if they differ from the previous row.
+    // The deliveries of one entry have the same times, so the times are written only if they differ from the previous
+    // row.
     const isSame = deadlineMs === this.#deadlineMs && startMs === this.#startMs
     out.number(2 * message.attempts + (isSame ? 0 : 1))
     if (!isSame) out.number(deadlineMs)
@@ -243,7 +245,7 @@ class OpenRows implements Rows {
   }
 }
 
-/** Messages of one queue. Each piece begins with the id of the queue. */
+/** The base class for checkpoint rows with the messages of one queue. In each chunk, the queue's id precedes them. */
 abstract class MessageRows implements Rows {
   readonly #queue: number
   protected readonly messageColumns: MessageColumnWriter

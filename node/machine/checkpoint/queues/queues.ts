@@ -1,4 +1,6 @@
-/** The queues in a checkpoint, with their bindings, keys and rate limiters, and the overrides and redrives of operators. */
+/**
+ * The queues in a checkpoint, with their bindings, keys and rate limiters, and the overrides and redrives of operators.
+ */
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { type Burst, RateLimiter } from '../../base/rate-limiter.ts'
 import { restoreTtl } from '../../delivery/ttl.ts'
@@ -33,7 +35,7 @@ const queueColumns = fieldsOf<Queue>()(
     creator: since(5, text, ''),
     id: integer,
     durable: flag,
-    // The owner of a deleted queue is not needed, and may have ended.
+    // A deleted exclusive queue is stored without its owner, since that session may no longer be in the checkpoint.
     owner: computed(
       optionalById('session', ({ sessions }) => sessions),
       ({ owner, deleted }) => (deleted ? undefined : owner),
@@ -51,7 +53,9 @@ const queueColumns = fieldsOf<Queue>()(
     resumption: since(4, timer, NEVER),
     throttle: since(4, timer, NEVER),
     isThrottled: computed(since(4, flag, false), ({ limiter }) => limiter?.isThrottled === true),
-    /** Infinity if the queue has no rate limiter. The section `bursts` has the limiter's other data. */
+    /**
+     * When the queue's rate limiter must be checked next, or infinity without one. The section `bursts` has the rest.
+     */
     checkMs: computed(since(4, real, NEVER), ({ limiter }) => limiter?.checkMs ?? NEVER),
     schedule: since(4, timer, NEVER),
     ttlSinceMs: since(5, real, NEVER),
@@ -161,7 +165,10 @@ export const queueSections = {
       queue.backlog.restoreKey(key, turn, restoreLimiter(into, queue, isThrottled, checkMs))
     },
   }),
-  /** `key` is 0 for the rate limiter of the queue itself. The keys of a queue are numbered from 1. */
+  /**
+   * The recent deliveries that count against rate limits. `key` is 0 for the queue's own rate limiter, and n for that
+   * of the queue's nth ordering key.
+   */
   bursts: table({
     columns: { queue: queueById, key: integer, fromMs: real, untilMs: real, count: integer },
     *rows({ state }) {
@@ -210,7 +217,10 @@ export const queueSections = {
   }),
 } satisfies Sections
 
-/** Creates the rate limiter of the queue, or of the queue's next key. The section `bursts` fills it later. */
+/**
+ * Restores the rate limiter of a queue or of one of its keys, if it has one. Its list of recent deliveries is empty
+ * until the section `bursts` is read, which finds the list by the order of these calls.
+ */
 function restoreLimiter(
   into: Restoration,
   queue: Queue,
@@ -224,7 +234,10 @@ function restoreLimiter(
   return checkMs === NEVER ? undefined : new RateLimiter(bursts, isThrottled, checkMs)
 }
 
-/** Derives what follows from the settings of queues, and checks the number of restored messages against the totals. */
+/**
+ * The last step of restoring queues: rebuilds the counters, dispatch policy and TTL that follow from their settings,
+ * and checks the number of restored messages against the totals.
+ */
 export function finishQueues({ state, copies }: Restoration): void {
   for (const queue of state.queues.values()) {
     countSettings(state, queue, 1)

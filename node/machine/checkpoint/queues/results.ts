@@ -17,7 +17,7 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure, pres
 import { ListRows, TABLE_WORK } from '../rows.ts'
 import type { Sections } from '../table.ts'
 
-/** The numbers below this one are reserved for further omissions. */
+/** The tag of a job's value that is stored in the log. Lower tags are reserved for reasons why a value was omitted. */
 const IN_LOG = 16
 
 export const resultSections = {

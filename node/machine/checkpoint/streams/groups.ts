@@ -6,7 +6,7 @@ import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamBy
 import { ensure } from '../format.ts'
 import { type Sections, table } from '../table.ts'
 
-/** A group has the id of its queue. */
+/** A column that refers to a stream group by the id of the group's queue. */
 const groupById = byId('stream group', (id, { state }) => state.groups.get(id))
 const REMOVED_SETS = ['removed', 'removedDelayed'] as const
 
@@ -24,7 +24,7 @@ export const streamGroupSections = {
       Object.assign(addStreamGroup(state, queue, stream).cursor, fields)
     },
   }),
-  /** A group has one row for each partition, in the order of the partitions. */
+  /** The offsets of each stream group's cursor: one row for each partition, in the order of the partitions. */
   groupOffsets: table({
     columns: { group: groupById, offset: integer },
     rows: ({ state }) =>
@@ -39,7 +39,10 @@ export const streamGroupSections = {
       cursor.offsets.push(offset)
     },
   }),
-  /** `key` and `value` are a partition and an offset, or for a delayed message a log index and a position. */
+  /**
+   * The messages that were removed from a stream group before it read them. `key` and `value` are a partition and an
+   * offset, or for a delayed message a log index and a position.
+   */
   removedUnread: table({
     columns: { group: groupById, kind: oneOf(REMOVED_SETS, 'kind of removed message'), key: integer, value: integer },
     rows: ({ state }) =>
@@ -53,7 +56,10 @@ export const streamGroupSections = {
       cursor[kind].add(key, value)
     },
   }),
-  /** The last row of a partition is an empty span at the first offset that has not been checked against `match`. */
+  /**
+   * The spans of unread offsets that a stream group's topic filter (`match`) excludes. Each partition ends with an
+   * empty span, at the first offset that has not been checked against the filter.
+   */
   unmatchedUnread: table({
     columns: { group: groupById, partition: integer, first: integer, end: integer },
     rows: ({ state }) =>
@@ -76,7 +82,9 @@ export const streamGroupSections = {
   }),
 } satisfies Sections
 
-/** The columns of a `GroupProgress`. The rows of Kafka's committed offsets and of Redis groups end with them. */
+/**
+ * The columns for a group's counts of read and missed messages. Kafka's committed offsets and Redis groups share them.
+ */
 export const progressColumns = {
   read: since(6, real, NO_PROGRESS.read),
   missed: since(6, real, NO_PROGRESS.missed),

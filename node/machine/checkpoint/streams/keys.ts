@@ -94,7 +94,10 @@ export const streamKeySections = {
   },
 } satisfies Sections
 
-/** Rows that begin with a key and its offset. They are written from a snapshot of the list, which copies no row. */
+/**
+ * Captures a list of keys with their offsets as checkpoint rows. `writeRest` encodes any further columns. The list's
+ * iterator is a snapshot, so the capture copies no row.
+ */
 function keyRows<Row extends OffsetRow & { readonly key: string }>(
   head: readonly (string | number)[],
   list: OffsetList<Row>,

@@ -11,14 +11,19 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../fo
 import type { Restoration } from '../restore.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 
-/** The bits of the number that precedes an envelope. The number 0 means that the previous row has the same envelope. */
+/**
+ * Flags for the fields that a range's stored envelope (topic, exchange, key, priority, Redis id) has. If no flag is
+ * set, the range has the envelope of the previous row.
+ */
 const HAS_TOPIC = 1
 const HAS_EXCHANGE = 2
 const HAS_KEY = 4
 const HAS_PRIORITY = 8
 const HAS_ID = 16
 
-/** Most timestamps equal the wall time. Such a timestamp is stored as infinity, which takes one byte. */
+/**
+ * Encodes a message timestamp. Most equal the time of storing (`wallMs`), and become infinity, which takes one byte.
+ */
 export function storedTimestamp({ timestampMs, wallMs }: Pick<StreamRange, TimeField>): number {
   return timestampMs === wallMs ? Number.POSITIVE_INFINITY : timestampMs
 }
@@ -27,7 +32,10 @@ export function timestampOf(stored: number, wallMs: number): number {
   return Number.isFinite(stored) ? stored : wallMs
 }
 
-/** `moreOf` returns the further numbers of a row, which depend on the section. */
+/**
+ * Builds the checkpoint rows for a list of message ranges, and adds their messages to `references` as they are encoded.
+ * `moreOf` returns the extra columns that the section stores for each range.
+ */
 export function rangeRows<Range extends LoggedRange>(
   head: readonly number[],
   length: number,
@@ -46,7 +54,7 @@ export function rangeRows<Range extends LoggedRange>(
   })
 }
 
-/** Reads the rows that `rangeRows` has written. The caller reads the further numbers after each range. */
+/** Decodes the message ranges that `rangeRows` has written. After each range, the caller reads its extra columns. */
 export function* readRanges(
   from: ChunkReader,
   rows: number,

@@ -14,16 +14,18 @@ import { rangeRows, readRanges, storedTimestamp, timestampOf } from './ranges.ts
 
 const CLOCKS = ['machine', 'wall'] as const
 
-/** A span of offsets that belongs to no open transaction has one of these numbers in place of a producer id. */
+/** In the section `transactionSpans`, stands in place of a producer id for the offsets of aborted transactions. */
 const ABORTED = -1
-/** Transaction markers and aborted messages, which do not count toward the lag of a group. */
+/**
+ * Stands in place of a producer id for the offsets of transaction markers and aborted messages, which lag leaves out.
+ */
 const GAP = -2
 /**
  * Marks the span that stands for a partition's older gaps (transaction markers and aborted messages), of which only a
  * count is kept. The span has that count as its length, and ends where the last gap ends.
  */
 const FORGOTTEN = -3
-/** Messages that were deleted individually. */
+/** Stands in place of a producer id for the offsets of messages that were deleted individually. */
 const ERASED = -4
 
 /** The columns of a row that identify a partition. */
@@ -32,7 +34,7 @@ interface PartitionRow {
   readonly partition: number
 }
 
-/** Finds rows in each partition of each stream. */
+/** Collects the checkpoint rows that `rowsOf` returns for each partition of each stream. */
 export function inPartitions<R>(
   state: State,
   rowsOf: (partition: Partition, at: PartitionRow) => Found<R> | undefined,
@@ -186,7 +188,10 @@ export const streamSections = {
   }),
 } satisfies Sections
 
-/** The further numbers of a stream's range: its times, and the distance to the previous offset of its key (0: none). */
+/**
+ * The extra checkpoint columns of a range in a tail: its times, and the distance to the previous offset with its key
+ * (0: none).
+ */
 function timesOf(range: StreamRange): number[] {
   return [
     range.timeMs,
@@ -218,7 +223,8 @@ export function finishStreams({ state, delayTimers }: Restoration): void {
       state.streamTotals.count(partition, 1)
       state.streamTotals.countCompacted(stream, partition.compacted, 1)
     }
-    // The stored time is later than the first due time if more messages were due than one entry could append.
+    // Use the stored timer and not the earliest due time. The timer is later if more delayed messages were due than one
+    // entry could append.
     for (const clock of CLOCKS) {
       const { ranges, timer } = stream.delays[clock]
       if (ranges.size > 0) timersOf(state, clock).set(timer, times[clock])

@@ -8,7 +8,10 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
-/** `maxKeys` is 0 if the stream tracks no keys. `maxBytes` is 0 unless the stream is a store (retention 'latest'). */
+/**
+ * The most keys and bytes that a stream may hold. `maxKeys` is 0 if the stream tracks no keys. `maxBytes` is 0 unless
+ * the stream is a key-value store (retention 'latest').
+ */
 export interface KeyLimits {
   readonly maxKeys: number
   readonly maxBytes: number

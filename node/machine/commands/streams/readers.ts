@@ -12,10 +12,13 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
-/** The most consumers that an error names. */
+/** The most clients and groups that an error lists by name when they prevent a change of their stream. */
 const NAMED_MAX = 5
 
-/** Registers an AMQP consumer, or a Redis client that reads without a group, until `removeStreamReader` or the end of its session. */
+/**
+ * Registers an AMQP consumer, or a Redis client that reads without a group, so that changes of the stream that would
+ * break it are rejected. The registration lasts until `removeStreamReader` or the end of the session.
+ */
 export function addStreamReader({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { reader, name } = fields
   if (!isIn(reader, Number.MAX_SAFE_INTEGER) || typeof name !== 'string' || name.length > limits.nameBytesMax) {

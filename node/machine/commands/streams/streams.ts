@@ -90,7 +90,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
 }
 
 /**
- * Applies a declaration with `ifAbsent` that would have created the stream, had another protocol not created it first.
+ * Applies a declaration with `ifAbsent` to an existing stream. If another protocol has created the stream, the declared
+ * retention and binding are merged with that protocol's defaults. Otherwise nothing changes.
  */
 function joinStream(
   state: State,
@@ -119,7 +120,10 @@ export const setRetention = onStream(({ state }, stream, _session, { retention }
   changeRetention(state, stream, retention, []),
 )
 
-/** Replaces the retention. The limits count as explicitly chosen, except for unchanged ones that `defaults` lists. */
+/**
+ * Replaces the stream's retention. From now on its limits count as chosen by a user, so that no other protocol's
+ * declaration replaces them, except for unchanged limits that `defaults` lists.
+ */
 function changeRetention(state: State, stream: Stream, retention: Value, defaults: readonly string[]): CommandResult {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
@@ -194,7 +198,7 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   }
   const { compacted } = partition
   state.streamTotals.count(partition, -1)
-  // In a compacted partition, the pending rows are not trimmed, because their transactions may still be open.
+  // In a compacted partition, the trim stops before messages whose Kafka transactions may still be open.
   if (compacted === undefined) partition.trim(offset as number)
   else
     compacted.first = Math.max(

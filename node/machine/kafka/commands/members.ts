@@ -67,8 +67,8 @@ export function leaveGroup(context: ApplyContext, session: Session, fields: Fiel
 }
 
 /**
- * Adds a new member, or only reserves its id (`isPending`, Kafka's MEMBER_ID_REQUIRED). The member replaces its own
- * reservation, or the static member with the same instance id.
+ * Adds a new member to a Kafka group, or with `isPending` only reserves its id (Kafka's MEMBER_ID_REQUIRED). The member
+ * replaces the reservation of its id, or the static member with the same instance id.
  */
 function admit(
   context: ApplyContext,

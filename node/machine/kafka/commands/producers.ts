@@ -133,7 +133,7 @@ function onProducer(
 function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
   const { state } = context
   const id = context.generateId()
-  // A client may already have used this producer id in its batches, without calling InitProducerId.
+  // A client may have made up this very id for its batches, without calling InitProducerId. Forget that producer.
   const madeUp = kafkaOf(state).producers.get(id)
   if (madeUp !== undefined) kafkaOf(state).producers.remove(madeUp)
   const excess = ensureCapacity(state, 1)

@@ -9,7 +9,9 @@ import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 
-/** Base64 is ASCII, so the length of a value bounds the size of its row in a checkpoint. */
+/**
+ * The form of a member's metadata and assignment. It is ASCII, so a limit on the length also bounds the stored bytes.
+ */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /** Returns the name of the Kafka group, or a rejection if the name is invalid or the session may not use it. */

@@ -56,8 +56,8 @@ export function excessOfGroups(state: State, user: string, more = 1): Rejection 
 }
 
 /**
- * Returns a rejection if `more` characters of metadata and assignments would exceed the limit of the group, or if
- * `moreInAll` would exceed the limit of the cluster. `moreInAll` includes what the same change adds to other groups.
+ * Returns a rejection if `more` characters of member metadata, assignments and offset metadata would exceed the limit
+ * for one Kafka group, or if `moreInAll`, which includes other groups of the same change, would exceed the cluster's.
  */
 export function excessOfCharacters(
   state: State,

@@ -212,10 +212,7 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
   )
 }
 
-/**
- * Returns the offsets whose streams still exist. Offsets of a stream that was deleted after the commit was checked are
- * left out.
- */
+/** Filters out the offsets whose stream was deleted, or deleted and created again, after the commit was checked. */
 function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): CommittedOffset[] {
   return offsets.filter(({ stream, streamId }) => streams.get(stream)?.id === streamId)
 }

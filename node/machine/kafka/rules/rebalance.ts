@@ -25,7 +25,7 @@ export function startRebalance(state: State, group: KafkaGroup): void {
   }
 }
 
-/** Removes members or reserved ids. If a member was removed, the group rebalances. */
+/** Removes members from a Kafka group, and starts a rebalance unless they were only reserved ids that never joined. */
 export function removeMembers(state: State, group: KafkaGroup, members: readonly Member[]): void {
   const before = group.members.size
   for (const member of members) kafkaOf(state).consumerGroups.removeMember(group, member)

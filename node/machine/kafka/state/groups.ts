@@ -36,7 +36,7 @@ export class KafkaGroup implements KafkaGroupView {
   leader = ''
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()
-  /** Reserved member ids whose clients have not joined yet. These entries have no protocols. */
+  /** The member ids that were handed out with MEMBER_ID_REQUIRED, and whose clients have not joined with them yet. */
   readonly pending = new Map<string, Member>()
   readonly offsets = new Map<string, Map<number, StoredOffset>>()
   /** The machine time at which the join or sync phase ends. Infinity if neither phase is under way. */
@@ -53,7 +53,7 @@ export class KafkaGroup implements KafkaGroupView {
     this.timer = timer
   }
 
-  /** The number of members, including reserved ids. */
+  /** The number of members, including those that have only reserved an id and not joined yet. */
   get size(): number {
     return this.members.size + this.pending.size
   }
@@ -67,12 +67,17 @@ export class KafkaGroup implements KafkaGroupView {
 export class KafkaGroups {
   /** The groups in the order of their creation. */
   readonly byName = new Map<string, KafkaGroup>()
-  /** The members of all groups by member number, including reserved ids. */
+  /**
+   * The members of all groups, including those that have only reserved an id, by the number that heartbeat reports use.
+   */
   readonly members = new Map<number, Member>()
   offsets = 0
   /** The total length of protocols, assignments and offset metadata, for `limits.consumerGroupCharactersMax`. */
   characters = 0
-  /** The machine time at which a node last failed or started. 0 while there is no group. */
+  /**
+   * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there
+   * is no group.
+   */
   disruptedMs = 0
   /**
    * A counter that numbers the groups as they are created, so that their timers fire in creation order when they are
@@ -125,7 +130,7 @@ export class KafkaGroups {
     if (partitions.size === 0) group.offsets.delete(stream)
   }
 
-  /** Returns the number of offsets that the group had in the stream. */
+  /** Deletes all offsets that the group has committed in the stream, and returns their number. */
   deleteOffsetsOf(group: KafkaGroup, stream: string): number {
     const partitions = [...(group.offsets.get(stream)?.keys() ?? [])]
     for (const partition of partitions) this.deleteOffset(group, stream, partition)

@@ -20,7 +20,7 @@ export interface StoredBatch {
 
 /** What a producer has written to one partition. The object is replaced with each batch. */
 export interface ProducerPartition {
-  /** The id of the stream, which may have been deleted and created again since. */
+  /** The id of the stream that was written to. It shows whether the stream was deleted and created again since. */
   readonly stream: number
   readonly epoch: number
   /** The producer's last batches, oldest first, for duplicate detection. */
@@ -54,7 +54,7 @@ export class Producer {
   timeoutMs = 0
   /** The machine time at which the producer was last used. */
   usedMs = 0
-  /** How the last transaction of this epoch has ended. */
+  /** How the producer's last transaction in this epoch ended, so that a repeated EndTxn gets the same answer. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
   transaction: KafkaTransaction | undefined
   readonly partitions = new Map<string, ProducerPartition>()
@@ -103,7 +103,10 @@ export class Producers {
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for `limits.producerRowsMax`. */
   rows = 0
-  /** The number of partitions, groups, offsets and held ranges in all open transactions. */
+  /**
+   * The total number of partitions, groups, offsets and held-back message ranges in all open transactions, for
+   * `limits.transactionRowsMax`.
+   */
   transactionRows = 0
   /**
    * The number of messages that open and committed transactions hold back from the queues and other streams that are

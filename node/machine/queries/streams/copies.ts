@@ -9,7 +9,10 @@ import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../../base/segment.ts
 import { route } from '../../routing/route.ts'
 import type { State } from '../../state/state.ts'
 
-/** Returns the size of all copies except the first. The first copy is about as large as the publish frame itself. */
+/**
+ * Estimates the segment bytes that a publish frame needs because several streams store its messages. The copy for the
+ * first stream is left out, since it is about as large as the frame itself.
+ */
 export function extraCopyBytes(state: State, bytes: Uint8Array): number {
   const frame = state.streams.size > 1 ? readPublishFrame(bytes, viewOf(bytes), 0, bytes.length) : undefined
   if (frame === undefined) return 0

@@ -6,7 +6,7 @@ import type { CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import type { PlannedRange, ReadPlan, Wanted } from './streams.ts'
 
-/** The most rows that one query may scan, and the most keys in one answer. */
+/** The most messages of a compacted partition that one query may scan. `KEYS_MAX` is the most keys in one answer. */
 const SCAN_ROWS_MAX = 32_768
 const KEYS_MAX = 4_096
 
@@ -28,7 +28,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const { key, prefix = '', snapshotAt = [] } = cursor
   const length = cursor.ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
   const offsets = Array.from({ length }, (_, number) => Math.max(0, cursor.offsets[number] ?? 0))
-  // The partition whose next message is the oldest comes first.
+  // Read from the partition whose next unread message is the oldest.
   const nextMsOf = (number: number) =>
     partitions[number]!.compacted!.rows.from(offsets[number]!).next().value?.timeMs ?? 0
   const unread = offsets.flatMap((offset, number) => (offset < (partitions[number]?.stable ?? 0) ? [number] : []))
@@ -50,8 +50,8 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
 }
 
 /**
- * Plans a read of a range of a compacted partition. `readAs` says whether a row is read as a message, read as a
- * tombstone, or skipped. The read may stop early at a limit, so the result is complete only below its `end`.
+ * Lists the log positions of the wanted messages of a compacted partition. `readAs` says whether each is read as a
+ * message, read as a tombstone, or skipped. A limit may end the list early: it is complete only below `end`.
  */
 export function planRows(
   { partitions }: Stream,

@@ -79,8 +79,8 @@ export function streamInfoOf(stream: Stream): StreamInfo {
 }
 
 /**
- * Messages that are consecutive both in their partition and in the log. With a `count` of 0, the row only tells the
- * reader to continue at `offset`.
+ * A part of a read plan: messages that are consecutive both in their partition and in the log. With a `count` of 0, it
+ * only tells the reader to continue at `offset`.
  */
 export interface PlannedRange {
   readonly partition: number
@@ -116,7 +116,7 @@ export function sealedRange(
   return { partition: number, segment, offset, end: Math.min(end, knownEnd, segment.next), skipped }
 }
 
-/** The offsets of a partition from `offset` (inclusive) to `end` (exclusive). */
+/** The offsets that a reader asks for in one partition, from `offset` (inclusive) to `end` (exclusive). */
 export interface Wanted {
   readonly partition: number
   readonly offset: number
@@ -140,7 +140,7 @@ export interface ReadPlan {
   readonly ranges: readonly PlannedRange[]
 }
 
-/** The next message of a partition. */
+/** A reader's progress in one partition, while `planRanges` merges the partitions by the time of storing. */
 interface Head {
   readonly partition: number
   offset: number
@@ -198,7 +198,8 @@ export function planRanges(
     if (isPassed) ranges.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else ranges.push({ partition, offset, count, index: range.index, position: range.position + offset - range.offset })
     bytes += range.bytes
-    // Each range counts as one more message for every 16 partitions, to charge for the search for the earliest range.
+    // The search for the earliest range costs more with many partitions. So each range counts against `countMax` as one
+    // more message for every 16 partitions.
     messages += count + (heads.length >> 4)
     head.offset += count
     if (head.offset < end) head.range = rangeAt(partitions[partition]!, head.offset)

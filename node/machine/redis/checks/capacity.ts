@@ -39,7 +39,7 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
   return undefined
 }
 
-/** Reserves capacity in lists, including those that the transaction creates or fills. */
+/** Checks that a Redis transaction's messages fit into their lists, including lists that it has yet to create. */
 class ListCapacity {
   readonly #scope: WriteScope
   readonly #capacity: Capacity
@@ -73,8 +73,8 @@ class ListCapacity {
   }
 
   /**
-   * Reserves capacity for a move. The move may pop from any of its sources, so the largest one counts. The size of a
-   * list's oldest message serves as the estimate for all its messages.
+   * Reserves capacity in the target list of a move such as LMOVE. The move may pop from any of its sources, so the
+   * largest one counts. The size of a list's oldest message serves as the estimate for all its messages.
    */
   move({ name: first, others = [], max }: Operation<'pop'>, to: string): Rejection | undefined {
     const { state } = this.#scope

@@ -17,7 +17,9 @@ export class EarlierOperations {
     this.added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
   }
 
-  /** An upper bound of the offsets that the group has yet to read after the earlier operations. */
+  /**
+   * An upper bound of the entries that the Redis group has yet to read once the transaction's earlier operations ran.
+   */
   unread(stream: Stream | undefined, group: RedisGroup | undefined): number {
     if (stream === undefined) return this.added
     const { first, next } = stream.partitions[0]!

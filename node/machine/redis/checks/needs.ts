@@ -27,22 +27,25 @@ export function needsOf(state: State, { operations, sealed = [] }: RedisTransact
   return [...streams.values()].flatMap((each) => each.all())
 }
 
-/** Simulates a transaction's operations on one stream, to predict the offset at which each XREADGROUP begins. */
+/**
+ * Simulates a transaction's operations on one stream, to predict which entries in segment files they will look up or
+ * read. The sender must provide the ids of these entries.
+ */
 class StreamNeeds {
   readonly #state: State
   readonly #stream: Stream
   readonly #entries: Entries
   readonly #ids = new Set<bigint>()
   /**
-   * The number of missing ids, by the first offset whose id is missing. Reads that stop at the same offset add up their
-   * numbers.
+   * How many ids of sealed entries the sender must still provide for XREADGROUP, by the offset at which they begin.
+   * Reads that stop at the same offset add up their numbers.
    */
   readonly #counts = new Map<number, number>()
-  /** For each group that an earlier operation creates or destroys, whether it exists afterwards. */
+  /** For each Redis group that an earlier operation of the transaction creates or destroys, whether it exists then. */
   readonly #exists = new Map<string, boolean>()
   /**
-   * The next offset of each group that an earlier operation moves. Undefined if that offset is not sealed, or not known
-   * yet.
+   * The predicted read offset of each Redis group that an earlier operation of the transaction moves. Undefined if the
+   * group is at the end of the stream or deleted, or if the offset depends on a missing id.
    */
   readonly #positions = new Map<string, number | undefined>()
   /** For each Redis group, the offset at which its last XREADGROUP ends if every XADD succeeds and applies its trim. */
@@ -55,8 +58,8 @@ class StreamNeeds {
   #deletedEntries = 0
   #appended = 0
   /**
-   * The number of entries that were appended before the last trim by length. Each of them may make that trim remove one
-   * more.
+   * The number of entries that the transaction has appended before its last XTRIM MAXLEN. Each of them may make that
+   * trim remove one more old entry, so later reads need as many more ids.
    */
   #displaced = 0
   #extraLeft = 4 * limits.batchMessagesMax

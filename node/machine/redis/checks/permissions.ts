@@ -18,8 +18,8 @@ export function denyTransaction(
   }
   const authorize = publishAuthorizer(state, session)!
   /**
-   * The names that earlier operations use as lists or streams. After such a use, DEL reaches the stream even if a value
-   * has shared its name.
+   * The names that earlier operations of the transaction use as lists or streams. A later DEL of such a name deletes
+   * the stream, and needs the permission for that, even if a Redis value had the same name before.
    */
   const used = new Set<string>()
   for (const operation of operations) {

@@ -24,8 +24,8 @@ export function strictRejection(scope: ReadScope, { operations, isStrict }: Redi
 }
 
 /**
- * Rejects a transaction that reads a long range and then removes it. The adapter reads the remainder of such a range
- * after the transaction, when the entries would be gone.
+ * Rejects a transaction whose XRANGE is too long for one result, if a later operation removes the entries. The adapter
+ * reads the remainder of such a range after the transaction, when the entries would be gone.
  */
 function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
   /** For each stream, the offset below which the later operations remove all entries. */

@@ -1,4 +1,4 @@
-/** Validates a pipeline, whose bytes may be anything. */
+/** Validates the structure of a Redis pipeline frame, which comes from a client and may contain anything. */
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
@@ -59,8 +59,8 @@ const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
 /**
- * Accepts any value. Machine version 5 ignores these fields, so they must not make a pipeline invalid. Later versions
- * check them where they use them.
+ * The check for fields of operations that are new in machine version 6: it accepts any value. Version 5 ignores these
+ * fields, so they must not make a pipeline invalid. Later versions check them where they use them.
  */
 const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
@@ -149,8 +149,8 @@ const pipeline = listOf(
 const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
 
 /**
- * Returns the operation's field `pushed`. The list is empty if the machine version does not have that field, or its
- * value is invalid.
+ * Returns which of the frame's messages an LREM is to remove, after its own transaction has pushed them. The list is
+ * empty before machine version 6, or if the field is invalid.
  */
 export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
   return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
@@ -162,8 +162,8 @@ export function messagesOf(operation: Operation): number {
 }
 
 /**
- * Returns the transactions, or undefined unless the value is a valid pipeline and the frame has the matching messages,
- * with their destinations and keys.
+ * Validates a decoded pipeline, and returns its transactions. Returns undefined if it is malformed, or if the frame's
+ * messages do not have the number, destinations and keys that its operations need.
  */
 export function transactionsOf(value: Value, frame: PublishFrame): readonly RedisTransaction[] | undefined {
   if (!pipeline(value)) return undefined

@@ -1,6 +1,6 @@
 /**
- * Estimates the work of a transaction before it is applied, in the units of the routing budget. The estimate follows from
- * lengths and counts alone, so it is the same on all replicas.
+ * Estimates the work of a transaction before it is applied, in the units of the routing budget. The estimate follows
+ * from lengths and counts alone, so it is the same on all replicas.
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -95,8 +95,8 @@ function workOfWalk(max: number, offsets: number): number {
 }
 
 /**
- * An upper bound of the number of offsets in the range. An id among the sealed entries counts as the offset that makes
- * the range longest.
+ * An upper bound of the number of offsets that an XRANGE covers. If a bound's id lies among the sealed entries, whose
+ * offsets are unknown here, the longest possible range is assumed.
  */
 function offsetsIn(stream: Stream, { from, to, rest }: Operation<'range'>): number {
   const entries = new Entries(stream, [])

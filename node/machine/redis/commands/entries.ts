@@ -17,15 +17,17 @@ import type { RedisGroup } from '../state/group.ts'
 
 export interface Walk {
   readonly ranges: EntryRange[]
-  /** The offset at which the walk has stopped. For a reversed walk, this is the offset after the next entry. */
+  /** The offset at which the scan of the stream can continue. For a reverse scan, it is one above the next entry. */
   readonly next: number
-  /** The walk has stopped at a sealed entry whose id is not known, and the sender must provide that id. */
+  /** True if the scan has stopped at an entry in a segment file, whose id the transaction's sender must provide. */
   readonly needsIds: boolean
 }
 
 interface WalkOptions {
   readonly isReversed?: boolean | undefined
-  /** Each returned range must have the id of its first entry. */
+  /**
+   * True if the caller needs the entries' ids, as XREADGROUP does. The scan then stops where a sealed id is unknown.
+   */
   readonly needsIds?: boolean
   /** The budget that the returned entries are charged to. By default each walk has its own. */
   readonly budget?: ByteBudget
@@ -121,7 +123,9 @@ export class Entries {
     return Math.max(this.partition.first, offset ?? this.offsetOf(lastId + 1n))
   }
 
-  /** Returns the range for one pending entry. If the entry has been deleted, the range has only its offset and id. */
+  /**
+   * Locates one pending entry for a result, and charges its size to `budget`. A deleted entry has only offset and id.
+   */
   entryRange(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
     const { size, entryRange } = this.#rangeAt(offset, false)!
@@ -198,6 +202,8 @@ interface OffsetRange {
   readonly end: number
   /** The average size of the range's entries. */
   readonly size: number
-  /** Returns a part of the range for a result. Undefined if readers skip these offsets. */
+  /**
+   * Describes `count` of these entries, from `offset` on, for an operation's result. Undefined if readers skip them.
+   */
   readonly entryRange?: ((offset: number, count: number) => EntryRange) | undefined
 }

@@ -63,8 +63,8 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
   recordProgress(context.state, entries.partition, group)
   const { highestId, stable, next, tail } = entries.partition
   if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
-    // The group starts before an open Kafka transaction, whose records count as new when it commits. Reads go by the
-    // offset, so `lastId` may be 0 where the real id is sealed.
+    // A group at `$` starts before an open Kafka transaction, whose records count as new when it commits. If the id
+    // before that offset is in a segment file, `lastId` is 0. That is harmless, since reads use the offset.
     group.lastId = stable > tail.first ? idAt(tail.range(tail.numberAt(stable - 1)), stable - 1) : 0n
     group.offset = stable
   } else {

@@ -27,7 +27,7 @@ export interface ReadScope {
 export interface WriteScope extends ReadScope {
   readonly context: ApplyContext
   readonly frame: PublishFrame
-  /** The number of the operation's first message in the frame. */
+  /** The number, within the pipeline's frame, of the first message that the current operation writes. */
   message: number
   /** The messages that the transaction has pushed so far, in the order of their positions. */
   readonly pushed: MessageRange[]
@@ -90,8 +90,8 @@ export function listLength({ backlog }: Queue): number {
 }
 
 /**
- * Call it after a removal. An empty list loses its TTL. A declared queue also forgets which end is its back, because
- * other protocols may fill it next, and a pop may then use either end.
+ * Call it after elements have left a list. An empty list loses its TTL. An empty declared queue also forgets which end
+ * of the list is its back, because other protocols may fill it next, and a pop may then use either end.
  */
 export function resetIfEmpty(state: State, queue: Queue): void {
   if (listLength(queue) > 0) return
@@ -100,8 +100,8 @@ export function resetIfEmpty(state: State, queue: Queue): void {
 }
 
 /**
- * Returns those names of a blocking pop that have suspended subscriptions. The pop creates these lists, since no
- * message could arrive otherwise.
+ * Returns the lists of a blocking pop whose names have suspended SNS subscriptions. The pop creates these
+ * lists to resume the subscriptions, since no message could arrive otherwise.
  */
 export function subscribedNames({ exchanges }: State, { name, others = [], waitMs }: Operation<'pop'>): string[] {
   return waitMs === undefined

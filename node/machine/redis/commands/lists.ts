@@ -44,7 +44,9 @@ import {
 } from './keys.ts'
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
-/** The work for a push to the front, where each message becomes a separate row of a heap. */
+/**
+ * The extra work charged for each message that is pushed to the front of a queue, since each needs its own heap item.
+ */
 const FRONT_PUSH_WORK = 8
 
 export function push(scope: WriteScope, { name, end, count }: Operation<'push'>): Result<'push'> {
@@ -105,7 +107,10 @@ function queueFor({ state, context, session }: WriteScope, name: string, end: Li
   return queue
 }
 
-/** How many messages could be popped now. It is an upper bound if messages have keys. */
+/**
+ * How many elements a Redis pop could take from the queue now, given its pause, rate limit and exclusive consumers. It
+ * is an upper bound if messages have keys.
+ */
 export function poppable(state: State, queue: Queue): number {
   const { backlog, policy, consumers, receives } = queue
   const isReserved = queue.exclusiveConsumers > 0 || (policy?.singleActive === true && consumers.size > receives)
@@ -252,8 +257,8 @@ export function isReady(queue: Queue | undefined, handle: MessageHandle): boolea
 }
 
 /**
- * Returns the handle of the frame's message with this number, or an empty array unless the transaction has pushed that
- * message.
+ * Returns the handle of a message that this transaction has pushed, by its number in the frame, so that LREM can find
+ * it. The array is empty if the transaction has not pushed that message.
  */
 function handlesOfPushed({ context, pushed }: WriteScope, message: number): MessageHandle[] {
   const position = messagePosition(context.frame, message)

@@ -97,8 +97,8 @@ export function xtrim(scope: WriteScope, operation: Operation<'trim'>): Result<'
 
 /**
  * Returns the number of entries that a trim removes, and the offset at which the stream then begins. For predictions
- * within a transaction, `first` is the assumed first offset, and `deletedEntries` is the number of entries that XDEL deletes
- * before the trim.
+ * within a transaction, `first` is the assumed first offset, and `deletedEntries` is the number of entries that XDEL
+ * deletes before the trim.
  */
 export function trimmedPart(
   state: State,
@@ -137,7 +137,7 @@ export function xdel(scope: WriteScope, { name, ids }: Operation<'erase'>): Resu
       if (offset === undefined) continue
       if (scope.state.rules.reportsAllProtocols) partition.recordErased(offset, offset + 1)
       partition.delete(offset, offset + 1)
-      // If a group of the SDK has removed this message too, its backlog must not subtract the message twice.
+      // A stream group may have marked this message as removed. Drop the mark, or its backlog would subtract it twice.
       for (const { removed } of cursors) removed.take(0, offset, offset + 1)
       if (id > partition.maxDeletedId) partition.maxDeletedId = id
       count++

@@ -1,10 +1,10 @@
 /**
  * Lets XTRIM MAXLEN cut a stream safely where its length is only an estimate.
  *
- * The markers and aborted records of Kafka transactions are gaps: they have offsets, but are not entries. Of its older gaps a
- * partition knows only how many lie below one offset (stream/transactions.ts). So a trim assumes the worst case, in which
- * all of them lie in the part that it keeps. To stop that surplus from growing with the stream's history, the trim also
- * saves the number and the offset. Later trims can cut at the saved offset exactly.
+ * The markers and aborted records of Kafka transactions are gaps: they have offsets, but are not entries. Of its older
+ * gaps a partition knows only how many lie below one offset (stream/transactions.ts). So a trim assumes the worst case,
+ * in which all of them lie in the part that it keeps. To stop that surplus from growing with the stream's history, the
+ * trim also saves the number and the offset. Later trims can cut at the saved offset exactly.
  */
 import type { Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
@@ -15,7 +15,10 @@ export function hasForgottenGapsFrom(partition: Partition, offset: number): bool
   return partition.gapSpans > 0 && offset < partition.transactions.forgotten.end
 }
 
-/** Returns the offset at which to cut so that at least `length` entries remain, or the first offset if there may be fewer. */
+/**
+ * Returns the offset at which a trim must cut so that at least `length` entries remain, or the first offset if the
+ * stream may have fewer.
+ */
 export function offsetKeepingAtLeast(stream: Stream, length: number): number {
   const partition = stream.partitions[0]!
   const { forgotten } = partition.transactions
@@ -25,7 +28,10 @@ export function offsetKeepingAtLeast(stream: Stream, length: number): number {
   return partition.offsetLeaving(length, fewestFrom)
 }
 
-/** Call it after a trim. The saved offset is replaced only when the stream has been cut there or later. */
+/**
+ * Call it after a trim. Saves how many old gaps (Kafka markers and aborted records) lie below which offset, so that
+ * later trims can cut there exactly. A saved offset is replaced only once the stream has been cut there or later.
+ */
 export function recordForgottenGaps(stream: Stream): void {
   const partition = stream.partitions[0]!
   if (!hasForgottenGapsFrom(partition, partition.first)) return

@@ -50,8 +50,8 @@ export function markSharedName(state: State, object: Queue | Stream): void {
 }
 
 /**
- * Runs at the upgrade to machine version 6. A value that a queue or stream has hidden becomes visible again, unless
- * Redis has used that queue or stream since.
+ * Runs at the upgrade to machine version 6. Until then a queue or stream hid a Redis value with the same name. Such a
+ * value becomes visible again, unless Redis commands have used that queue or stream.
  */
 export function markSharedNames(state: State): void {
   for (const object of [...state.queues.values(), ...state.streams.values()]) {

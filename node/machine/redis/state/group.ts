@@ -6,7 +6,7 @@
 import { partitionPoint } from '../../base/binary-search.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
 
-/** Pending entries are immutable, so a checkpoint can refer to them without a copy. */
+/** An entry that a consumer has read but not acknowledged. It is immutable, so a checkpoint needs no copy of it. */
 export interface PendingEntry {
   readonly id: bigint
   readonly offset: number
@@ -31,7 +31,7 @@ export class RedisGroupTotals {
   consumers = 0
   pending = 0
 
-  /** Call it with 1 for a new group, and with -1 for one that is deleted. */
+  /** Adds a group with its consumers and pending entries to the totals (`change` 1), or subtracts it (-1). */
   count({ consumers, pending }: RedisGroup, change: 1 | -1): void {
     this.groups += change
     this.consumers += change * consumers.size
