@@ -17,7 +17,7 @@ export interface DiagnosticsOptions {
   readonly clock: Clock
   readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'logger'>
   readonly replica: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
-  /** The data directory belongs to a cluster, though its membership may not be applied yet. */
+  /** True if this node's data directory already belongs to a cluster, even if no membership has been applied yet. */
   readonly founded: boolean
   readonly connected: (member: string) => boolean
   readonly directoriesOf: (member: string) => readonly PeerDirectory[]

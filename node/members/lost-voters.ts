@@ -9,7 +9,8 @@ export interface PeerDirectory {
 
 /**
  * Returns a message for operators if so many voters have come back without their data that no leader can be elected;
- * otherwise undefined. `directoriesOf` returns the data directories that a node has named on its open links.
+ * otherwise undefined. `directoriesOf` returns the data directories that a node reported in the handshakes of its open
+ * links.
  */
 export function lostMajority(
   membership: Membership | undefined,
@@ -19,7 +20,7 @@ export function lostMajority(
     const directories = directoriesOf(id)
     return directories.length > 0 && directories.every((each) => each.incarnation !== incarnation)
   }
-  // During a change of voters an election needs a majority of both lists.
+  // During a change of voters, an election needs a majority of both the new and the outgoing voters.
   for (const voters of [membership?.voters ?? [], membership?.votersOutgoing ?? []]) {
     const lost = voters.filter(isLost).map(({ id }) => id)
     if (lost.length === 0 || 2 * lost.length < voters.length) continue

@@ -13,7 +13,7 @@ import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
 import type { VersionRegister } from '../replica/ports.ts'
 
 const POLL_MS = 1_000
-/** How long the leader waits after it last saw an older release, milliseconds. */
+/** How long all members must have supported a newer machine version before the leader upgrades to it, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
 
 export interface MachineUpgradeStatus {
@@ -21,7 +21,10 @@ export interface MachineUpgradeStatus {
   readonly version: number
   /** The newest version that this node's release supports. */
   readonly known: number
-  /** One reason for each member that blocks the upgrade to `known`. Empty if no member does. */
+  /**
+   * One reason for each member that blocks the upgrade to the newest machine version of this release. Empty if none
+   * does.
+   */
   readonly waitsFor: readonly string[]
 }
 
@@ -34,7 +37,7 @@ export interface MachineUpgradeOptions {
   readonly own: string
   /** The newest version that this release supports. */
   readonly known: number
-  /** The newest version that this node's operator allows. */
+  /** The newest machine version that this node's operator allows (`machineVersionMax`). */
   readonly allowed: number
   /** The active machine version on this node. */
   readonly inForce: () => number
@@ -72,15 +75,18 @@ export class MachineUpgrade implements VersionRegister {
     return { version: inForce(), known, waitsFor: known > inForce() ? this.#waitsFor() : [] }
   }
 
-  /** The versions that this node sends at each handshake. */
+  /**
+   * The machine versions that this node supports, allows and currently uses, which it sends to peers in each handshake.
+   */
   get versions(): MachineVersions {
     const { allowed, inForce, known } = this.#options
     return { known, allowed, inForce: inForce() }
   }
 
   /**
-   * The version for the first membership of a new cluster. Undefined if one of these initial members supports only the
-   * first version, because such a release stops at any version number in the log.
+   * Returns the machine version to record in the first membership of a new cluster: the newest that all these members
+   * allow. Undefined if that is the first version, because a release that supports only that one stops at any version
+   * number in the log.
    */
   foundingVersion(ids: Iterable<string>): number | undefined {
     const version = this.#allowedByAll(ids) ?? FIRST_MACHINE_VERSION
@@ -124,7 +130,10 @@ export class MachineUpgrade implements VersionRegister {
     return reasons
   }
 
-  /** The ids of all members. A member whose directory was emptied is listed twice, but runs only one process. */
+  /**
+   * The ids of all members, each once. The membership lists an id twice while a new data directory replaces the old
+   * one.
+   */
   #members(): ReadonlySet<string> {
     const { voters = [], votersOutgoing = [], learners = [] } = this.#options.membership() ?? {}
     return new Set([...voters, ...votersOutgoing, ...learners].map(({ id }) => id))

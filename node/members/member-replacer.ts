@@ -45,7 +45,7 @@ export interface MemberReplacerOptions {
   readonly logger: Logger
   /** This node's id. */
   readonly own: string
-  /** Ids for which this node has an address. */
+  /** The ids of the nodes whose addresses are in this node's configuration. */
   readonly configured: readonly string[]
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'established' | 'membership'>
@@ -54,7 +54,10 @@ export interface MemberReplacerOptions {
   /** The newest membership that is applied here, and the index of its entry. */
   readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
   readonly mesh: {
-    /** The identities at the other ends of the open links to that node. The authoritative one comes first. */
+    /**
+     * Returns the identities that the node `id` sent in the handshakes of its open links. The link that this node
+     * dialed comes first, since it is known to lead to the configured address.
+     */
     identities(id: string): readonly PeerIdentity[]
     sendReplaced(to: Member, notice: Replacement): void
   }
@@ -116,7 +119,7 @@ export class MemberReplacer implements MemberRegister {
 
   onReplaced({ index, by }: Replacement): void {
     const { applied, onFatal, own } = this.#options
-    // The notice may come from a previous leader, whose membership is older than this node's.
+    // Ignore an outdated notice: it may come from a previous leader, whose membership is older than this node's.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))
@@ -156,7 +159,10 @@ export class MemberReplacer implements MemberRegister {
     return undefined
   }
 
-  /** Promotes a learner that is to replace a voter of the same id. Other learners wait for an operator. */
+  /**
+   * Returns the change that promotes a learner to replace the voter with the same id, if such a learner is connected.
+   * Other learners are promoted only by an operator.
+   */
   #replacement(voters: readonly Member[], learners: readonly Member[]): MembershipChange | undefined {
     for (const { id, incarnation } of learners) {
       const replaces = voters.some((voter) => voter.id === id)
@@ -191,8 +197,8 @@ export class MemberReplacer implements MemberRegister {
   }
 
   /**
-   * The notice for a directory that another one has replaced; undefined if it was not replaced, or if this node does
-   * not lead. Logs once for each boot of such a node.
+   * Returns the notice that tells a peer that its data directory was replaced by another one. Undefined if it was not
+   * replaced, or if this node does not lead. Also logs a warning, once for each boot of such a peer.
    */
   replacementNotice(peer: PeerIdentity): Replacement | undefined {
     const { applied, driver, logger } = this.#options

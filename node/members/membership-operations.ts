@@ -25,26 +25,29 @@ export type MembershipOperation =
   | { readonly what: 'promote'; readonly id: string; readonly timeoutMs: number }
   /** Removes a member. With `acceptLoss`, it is removed even while another member is missing pages of a stream. */
   | { readonly what: 'remove'; readonly id: string; readonly acceptLoss?: boolean; readonly timeoutMs: number }
-  /** Upgrades to the newest machine version that all members support, without the usual wait of an hour. */
+  /**
+   * Upgrades to the newest machine version of the leader's release, without the usual wait of an hour. It fails unless
+   * all members are reachable and allow that version.
+   */
   | { readonly what: 'upgrade'; readonly timeoutMs: number }
   /** Transfers leadership to the node with that id, or to the most up-to-date one. */
   | { readonly what: 'transfer'; readonly to: string | undefined; readonly timeoutMs: number }
 
 export type OperationAnswer =
-  /** Ids of the current members and of the leader. */
+  /** The operation has succeeded. The ids are those of the members and the leader after it. */
   | {
       readonly done: true
       readonly voters: readonly string[]
       readonly learners: readonly string[]
       readonly leader: string | undefined
     }
-  /** This node does not lead. */
+  /** Nothing was done, because this node is not the leader. The caller should ask `leader`. */
   | { readonly done: false; readonly leader: string | undefined }
 
 export interface MembershipOperationsOptions {
   readonly clock: Clock
   readonly own: string
-  /** Ids for which this node has an address. */
+  /** The ids of the nodes whose addresses are in this node's configuration. */
   readonly configured: readonly string[]
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'term' | 'leader' | 'peers'>
@@ -108,7 +111,7 @@ export class MembershipOperations {
 
   async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
     const { applied, configured, own, peer } = this.#options
-    // A node has no link to itself.
+    // The leader is a member already. The checks below would instead report that it has no link to itself.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if (!configured.includes(id)) {
       throw new MeshError(
@@ -184,8 +187,8 @@ export class MembershipOperations {
   }
 
   /**
-   * Waits until the applied membership shows the change. Then the change is committed, and so is the second half of a
-   * joint one. The leader may change meanwhile.
+   * Waits until this node has applied the membership change, which proves that it is committed, including the second
+   * step of a joint consensus. The leader may change meanwhile. Throws NoQuorum at the deadline.
    */
   async #committed(change: MembershipChange, deadlineMs: number): Promise<void> {
     while (!isDone(change, this.#options.applied())) {

@@ -16,11 +16,14 @@ import type { Logger } from '../logging/logger.ts'
  * each peer takes four sockets.
  */
 const RESERVE = 64
-/** With a low limit, the reserve is this fraction of the limit. */
+/** The largest fraction of the descriptor limit that is withheld from clients. It matters only if the limit is low. */
 const RESERVE_SHARE = 1 / 4
-/** Assumed number of other open descriptors, where the system does not report them. */
+/** The assumed number of open descriptors besides the accepted sockets, if the system does not report them. */
 const OTHERS_UNKNOWN = 48
-/** How long a count of the open file descriptors is valid, milliseconds. In between, only sockets are counted. */
+/**
+ * How often the open file descriptors are recounted at most, milliseconds. In between, only the number of accepted
+ * sockets is kept up to date.
+ */
 const COUNT_MS = 1_000
 const LOG_INTERVAL_MS = 60_000
 
@@ -35,7 +38,7 @@ export function descriptorLimit(): number | undefined {
   }
 }
 
-/** Node's diagnostic report contains the limit on every Unix. */
+/** Reads the limit of open files from Node's diagnostic report, which has it on every Unix. */
 function limitOfReport(): number | undefined {
   const { report } = process
   // Without `excludeNetwork`, the report looks up the names of all connected hosts, and waits for them. The cast is
@@ -80,7 +83,7 @@ export interface FileDescriptorsOptions {
   readonly count: () => Promise<number | undefined>
   /** Sockets that this node's server has accepted and that are open. */
   readonly sockets: () => number
-  /** Called after each count with the maximum number of accepted sockets. */
+  /** Called after each count of the open descriptors, with the number of sockets that the server may now have open. */
   readonly onCounted: (socketsMax: number) => void
 }
 
@@ -108,7 +111,10 @@ export class FileDescriptors {
     return limit === undefined ? Number.POSITIVE_INFINITY : Math.max(0, limit - this.#others - this.#reserve)
   }
 
-  /** Logs a warning if the limit does not allow as many clients as `connectionsMax`. */
+  /**
+   * Counts the open descriptors for the first time, and logs a warning if their limit does not allow as many clients as
+   * `connectionsMax`.
+   */
   async start(): Promise<void> {
     await this.#count()
     const { connectionsMax, limit, logger } = this.#options
@@ -139,8 +145,8 @@ export class FileDescriptors {
     this.#isCounting = false
     this.#countedMs = clock.now()
     if (open !== undefined) this.#others = Math.max(0, open - sockets())
-    // Half of the reserve is for peers, probes and clients that are being sent to other nodes. The other half is for
-    // files.
+    // The server accepts more sockets than clients: half of the reserved descriptors are for peers, health probes and
+    // clients that are being sent to other nodes. The other half is kept for files.
     onCounted(this.#capacity + Math.ceil(this.#reserve / 2))
   }
 }

@@ -19,7 +19,7 @@ const CLOSE_MS = 1_000
  */
 const CLOSE_REASON_BYTES_MAX = 123
 
-/** The throughput that is assumed for a slow link. */
+/** The throughput of a slow link. It estimates how long a ping may wait behind buffered bytes before it is sent. */
 const SLOW_BYTES_PER_SECOND = 1024 * 1024
 /** The longest time that the other end may be silent while bytes are still buffered for it, milliseconds. */
 const SENDING_MS_MAX = 30_000
@@ -54,9 +54,15 @@ export interface FrameSocket {
   receive: (frame: Uint8Array) => void
   /** Called for invalid bytes from the other end. A violated invariant is not passed here; it ends the process. */
   fail: (error: unknown) => void
-  /** Drops the frame when the socket is not open. The close is an event of its own. The bytes must not change afterwards. */
+  /**
+   * Sends a frame, or silently drops it if the socket is not open; `onClose` reports that case. The bytes may be
+   * written later, so the caller must not change them.
+   */
   send(frame: Uint8Array): void
-  /** Like `send`, for a frame in parts. Call it through the function `sendParts`. */
+  /**
+   * Sends one frame that is given in several buffers. This method is optional, so callers use the function `sendParts`,
+   * which falls back to `send`.
+   */
   sendParts?(parts: ByteParts): void
   onClose(handler: () => void): void
   /** Registers a handler that is called when the send buffer has drained. */
@@ -65,7 +71,7 @@ export interface FrameSocket {
   resume(): void
   /** Closes gracefully: buffered frames are written first. */
   close(code: number, reason: string): void
-  /** Closes at once. */
+  /** Closes the socket at once, and discards buffered frames. */
   terminate(): void
   /** Sends WebSocket pings, and terminates the socket if nothing arrives for a whole interval. */
   watch(intervalMs: number): void
@@ -77,7 +83,7 @@ export function sendParts(socket: FrameSocket, parts: ByteParts): void {
   else socket.sendParts(parts)
 }
 
-/** A ws socket over its TCP socket. */
+/** A `FrameSocket` over the network. It wraps a WebSocket of the `ws` library and the TCP socket beneath it. */
 export class WebFrameSocket implements FrameSocket {
   readonly #socket: WebSocket
   readonly #net: NetSocket
@@ -123,7 +129,7 @@ export class WebFrameSocket implements FrameSocket {
     this.#socket.once('message', stop)
   }
 
-  /** Invalid bytes end this socket, even when `fail` throws too. */
+  /** Reports invalid bytes to the handler `fail`, and terminates the socket if that handler throws too. */
   #failSafely(error: unknown): void {
     try {
       this.fail(error)
@@ -188,8 +194,8 @@ export class WebFrameSocket implements FrameSocket {
       this.#socket.off('pong', onPong).off('close', closed)
       done(isAlive)
     }
-    // Pongs for the pings of `watch` may have been buffered since before the other process ended, so they prove
-    // nothing.
+    // Only a pong with this ping's nonce counts. A pong for an earlier keep-alive ping may have been buffered since
+    // before the other process ended.
     const onPong = (answer: Buffer) => {
       if (answer.equals(nonce)) end(true)
     }
@@ -200,12 +206,12 @@ export class WebFrameSocket implements FrameSocket {
   }
 
   watch(intervalMs: number): void {
-    // Bytes are counted and not frames, since a large frame may take longer than an interval.
+    // Any received byte counts as a sign of life, since a large frame may take longer than an interval to arrive.
     let readBytes = -1
     let silentChecks = 0
     const check = () => {
       const { bytesRead } = this.#net
-      // While the socket is paused, no pong is read.
+      // A paused socket reads nothing, not even pongs, so its silence does not count against the other end.
       silentChecks = bytesRead === readBytes && !this.#socket.isPaused ? silentChecks + 1 : 0
       // The ping is queued behind the buffered bytes, so the pong may take as long as sending them.
       const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)

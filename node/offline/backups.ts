@@ -15,17 +15,23 @@ import { LevelStore } from '../storage/store/level-store.ts'
 
 /** The result of verifying a backup. */
 export interface BackupVerification {
-  /** False if the cluster runs a later release. Then only the checksums were verified. */
+  /**
+   * False if the backup comes from a later release, whose state this one cannot read. Then only the checksums were
+   * verified.
+   */
   readonly isStateVerified: boolean
   /** The number of log entries that messages refer to, and that are missing from the backup. */
   readonly missingEntries: number
   /** The number of pages of stream segments that are missing from the backup. Absent if none is missing. */
   readonly missingPages?: number
-  /** Number of messages of streams that a single node had lost before it wrote them to a segment. Absent if there are none. */
+  /**
+   * The number of stream messages that a single-node cluster had already lost before it wrote them to a segment file.
+   * Absent if there are none.
+   */
   readonly lostMessages?: number
   /** The number of streams. Absent if there are none, or if the state was not verified. */
   readonly streams?: number
-  /** The number of messages in these streams, including delayed ones. Absent if `streams` is. */
+  /** The number of messages in the backup's streams, including delayed ones. Absent if `streams` is absent. */
   readonly streamMessages?: number
 }
 

@@ -9,11 +9,14 @@ import { LevelStore } from '../storage/store/level-store.ts'
 export interface RestoreNodeOptions {
   /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
   readonly file: string | AsyncIterable<Uint8Array>
-  /** The member whose directory is made, one of `cluster`. */
+  /** The id of the member whose data directory is created. It must be a key of `cluster`. */
   readonly id: string
-  /** All members of the new cluster with their addresses, alike for each of them. */
+  /** The addresses of all members of the new cluster, by id. Pass the same list for each member. */
   readonly cluster: Readonly<Record<string, string>>
-  /** Must be missing or empty. It may be a mount point or a link, and keeps its owner and mode. */
+  /**
+   * The data directory to create, which must be missing or empty. It may be a mount point or a link, and keeps its
+   * owner and mode.
+   */
   readonly dataDir: string
 }
 

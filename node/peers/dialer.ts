@@ -12,7 +12,9 @@ const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 1000
 /** A link that lived this long is redialed without backoff. Milliseconds. */
 const LINK_MS_MIN = 1000
-/** Only a failure that lasts this long is logged, because members start one after the other. Milliseconds. */
+/**
+ * A peer must be unreachable for this many milliseconds before that is logged, since members start one after the other.
+ */
 const LOG_AFTER_MS = 3_000
 
 export interface DialerHandlers {
@@ -106,7 +108,8 @@ export class Dialer {
         const peer = handshake.complete(reply)
         cancelTimer()
         if (this.#stopped) {
-          // Frames that follow the reply must not be parsed as a reply.
+          // The dialer has stopped. Ignore further frames, which this handler would otherwise parse as handshake
+          // replies.
           socket.receive = () => {}
           return socket.terminate()
         }

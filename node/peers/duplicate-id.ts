@@ -12,8 +12,9 @@
 import type { PeerIdentity } from './handshake.ts'
 
 /**
- * How this node's log lists a data directory. `listed`: the membership has this directory. `unlisted`: it has another
- * one under this id. `unknown`: this node does not know the members yet, or no member has this id.
+ * How the membership that this node has applied lists a peer's data directory. `listed`: it has this directory.
+ * `unlisted`: it has another directory under the peer's id. `unknown`: this node does not know the members yet, or no
+ * member has that id.
  */
 export type Listing = 'listed' | 'unlisted' | 'unknown'
 
@@ -40,9 +41,10 @@ export function hasPrecedence(newcomer: Candidate, running: Candidate): boolean 
 }
 
 /**
- * Whether a process that dialed in must first be reached at the member's address. A member with an emptied data
- * directory passes this check; a process on another host with a copied `--id` does not. A directory that was once a
- * member is exempt, so that it can be notified of its replacement.
+ * Whether a process that dialed in with an unlisted data directory is accepted only after this node has reached it at
+ * the member's configured address. A member with an emptied directory passes this check; a process on another host with
+ * a copied `--id` does not. A directory that was once a member is exempt, so that it can be notified of its
+ * replacement.
  */
 export function needsAddressCheck({ identity, listing, isAtAddress }: Candidate): boolean {
   return listing === 'unlisted' && !identity.joined && !isAtAddress

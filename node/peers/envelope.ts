@@ -32,7 +32,7 @@ export const EnvelopeKind = {
   forward: 16,
   requests: 17,
   replies: 18,
-  /** Notes: the handover of a pending request, the shutdown of a node, the state of a disk. */
+  /** Notifications between nodes: a pending request is handed over, a node shuts down, or its disk is nearly full. */
   notes: 19,
   /** The leader notifies a node that another data directory has replaced its own. */
   replaced: 20,
@@ -50,7 +50,7 @@ export interface Envelope {
 
 type EnvelopeHead = Omit<Envelope, 'payload'>
 
-/** Collects envelopes. It does not copy their payloads. */
+/** Collects the envelopes for one WebSocket message to a peer, without copying their payloads. */
 export class EnvelopeWriter {
   #envelopes: { readonly head: EnvelopeHead; readonly payload: readonly Uint8Array[] }[] = []
   #bytes = 1
@@ -115,7 +115,8 @@ export function readEnvelopes(message: Uint8Array, visit: (envelope: Envelope) =
 }
 
 /**
- * Writes a u32 in little-endian order. Most messages have one envelope, and a DataView would cost more than its header.
+ * Writes a u32 in little-endian order. It avoids a DataView, because creating one would cost more than writing the
+ * single envelope header that most messages have.
  */
 function writeWord(bytes: Uint8Array, at: number, word: number): void {
   bytes[at] = word

@@ -1,13 +1,14 @@
 /**
  * Encodes fetches between nodes outside Raft replication: checkpoint chunks, single entries by index (bodies), and
- * pages of segments. A query is one MessagePack array. An answer is such an array as a header, followed by raw bytes, which are never packed
- * or copied:
+ * pages of segments. A query is one MessagePack array. An answer is such an array as a header, followed by raw bytes,
+ * which are never packed or copied:
  *
- *     query      [id, 'chunk', index of the mark, n]   |   [id, 'entries', indexes]   |
+ *     query      [id, 'chunk', checkpoint's index, n]   |   [id, 'entries', indexes]   |
  *                [id, 'pages', name, index, page, count]   |   [id, 'incomplete']   |   [id, 'lacks', indexes]
- *     answer     u32 header length | header | bytes    header = [id, 'chunk', chunks] | [id, 'gone'] | [id, 'pages', isFinal] |
- *                                                              [id, 'entries', covered, index, term, type, length, index, …] |
- *                                                              [id, 'incomplete', segments] | [id, 'lacks', appliedIndex, indexes]
+ *     answer     u32 header length | header | bytes
+ *     header     [id, 'chunk', chunks]   |   [id, 'gone']   |   [id, 'pages', isFinal]   |
+ *                [id, 'entries', covered, index, term, type, length, index, …]   |
+ *                [id, 'incomplete', segments]   |   [id, 'lacks', appliedIndex, indexes]
  *
  * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
  */
@@ -15,10 +16,10 @@ import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
-/** The maximum number of indexes in one query. */
+/** The maximum number of log entries that one query to a peer may name. */
 export const FETCH_INDEXES_MAX = 1024
 
-/** The maximum number of bytes of bodies in one answer. A larger entry goes alone (trap 45). */
+/** The maximum total size of the log entries in one answer to a peer. A larger entry is sent alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
 /** The maximum number of pages of a stream segment in one query. Together they are FETCH_BYTES_MAX in size. */
@@ -56,15 +57,16 @@ export type FetchAnswer =
   | { readonly what: 'lacks'; readonly appliedIndex: LogIndex; readonly indexes: readonly LogIndex[] }
   /**
    * The requested pages of a stream segment as they are in the peer's file, intact or not. `isFinal` means that the
-   * peer will not write the bad ones from its log, so waiting for that is useless.
+   * peer will not rebuild the damaged pages from its log, so it is useless to wait and ask again.
    */
   | { readonly what: 'pages'; readonly isFinal: boolean; readonly bytes: Uint8Array }
-  /** `chunks`: the number of chunks in the whole checkpoint. */
+  /** The requested chunk of a checkpoint. `chunks` is the number of chunks in the whole checkpoint. */
   | { readonly what: 'chunk'; readonly chunks: number; readonly bytes: Uint8Array }
   /** The peer does not have this checkpoint, or no longer. */
   | { readonly what: 'gone' }
   /**
-   * Covers the first `covered` of the requested indexes. The peer does not hold those that are missing from `entries`.
+   * The requested log entries. Because of its size limit, the answer covers only the first `covered` of the requested
+   * indexes. If one of those is missing from `entries`, the peer does not hold it.
    */
   | { readonly what: 'entries'; readonly covered: number; readonly entries: readonly Entry[] }
 
@@ -79,7 +81,7 @@ export interface FetchResponse {
   readonly answer: FetchAnswer
 }
 
-/** Numbers in an answer's header for each entry. */
+/** An answer's header describes each log entry with this many numbers: index, term, type and length. */
 const ENTRY_FIELDS = 4
 
 export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {

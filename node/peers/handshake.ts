@@ -15,7 +15,7 @@ import { PEER_VERSION } from './envelope.ts'
 /** The largest handshake frame. A longer one does not come from a peer. */
 export const HANDSHAKE_BYTES_MAX = 4096
 
-/** A node's versions of the state machine. */
+/** The machine versions that a node supports, is allowed to use and currently uses, as it reports them to its peers. */
 export interface MachineVersions {
   /** The newest version that the node's release supports. */
   readonly known: number
@@ -28,20 +28,25 @@ export interface PeerIdentity {
   readonly node: string
   readonly incarnation: string
   readonly bootId: number
-  /** Id of the cluster that the directory belongs to; undefined while the directory knows none. */
+  /** The id of the cluster that the node's data directory belongs to. Undefined until the node has learned it. */
   readonly clusterId: string | undefined
-  /** The directory was a member of its cluster once, and may still be one. */
+  /**
+   * True if the node's data directory has ever been in the cluster's membership, even if it has been replaced since.
+   */
   readonly joined: boolean
   /**
    * The node's versions of the state machine. Absent if its release supports only the first version. The handshake's
    * HMAC does not cover this field.
    */
   readonly machine?: MachineVersions | undefined
-  /** Where the process runs, for the log lines of other nodes. The handshake's HMAC does not cover this field. */
+  /**
+   * The node's address and the path of its data directory, for the log lines of other nodes. The handshake's HMAC does
+   * not cover this field.
+   */
   readonly place?: string | undefined
   /**
-   * The receiver's newest boot id in the sender's log, by which the receiver detects that its data directory is an old
-   * copy. The handshake's HMAC does not cover this field.
+   * The newest boot id that the sender's log has for the receiver. If the receiver's data directory does not know that
+   * boot, the directory is an old copy. The handshake's HMAC does not cover this field.
    */
   readonly knownBoot?: number | undefined
 }
@@ -53,14 +58,20 @@ export interface HandshakeOptions {
    * This node's identity. It is read at each handshake, because the cluster id may become known while the node runs.
    */
   readonly self: PeerIdentity
-  /** The newest boot id of that node in this node's log. */
+  /**
+   * Returns the newest boot id that this node's log has for `node`. It is sent to that node, so that the node can
+   * detect that its data directory is an old copy.
+   */
   readonly knownBootOf?: (node: string) => number | undefined
 }
 
 /** The description of where a node runs (`place`) is cut to this length, so that it fits into a handshake frame. */
 const PLACE_LENGTH_MAX = 300
 
-/** This node's identity. The getters read the directory's current values, which may change while the node runs. */
+/**
+ * Returns this node's identity for handshakes. The cluster id, `joined` and the machine versions are getters, since
+ * they may change while the node runs.
+ */
 export function selfOf(
   directory: Pick<PeerIdentity, 'incarnation' | 'bootId' | 'clusterId' | 'joined'> & { readonly nodeId: string },
   place?: string,
@@ -205,8 +216,8 @@ function checkCluster(own: PeerIdentity, peer: PeerIdentity): void {
 }
 
 /**
- * A release that does not support the active machine version cannot apply the log, so it is rejected before replication
- * starts.
+ * Throws if either node's release does not support the machine version that is active on the other. Such a node could
+ * not apply the log, so it is rejected before replication starts.
  */
 function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
   for (const [one, other] of [

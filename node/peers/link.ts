@@ -8,7 +8,10 @@ import { EnvelopeWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
 
-/** A batch of envelopes is split at this size, so that no message comes near the receiver's limit. */
+/**
+ * Batched envelopes are sent as soon as they reach this size, so that no WebSocket message comes near the size limit of
+ * the receiving node.
+ */
 const MESSAGE_BYTES_TARGET = 1024 * 1024
 /**
  * The size limit of a message between nodes. It has room for a full batch of envelopes and one append request with the
@@ -72,12 +75,15 @@ export class Link {
     this.#socket.onClose((why = '') => handler(why))
   }
 
-  /** Whether the process at the other end responds within `timeoutMs`. */
+  /** Pings the process at the other end, and calls `done` with whether it has responded within `timeoutMs`. */
   ping(timeoutMs: number, done: (isAlive: boolean) => void): void {
     this.#socket.answers(timeoutMs, done)
   }
 
-  /** Reads nothing until `resume` is called. The other end may send as soon as the handshake is over. */
+  /**
+   * Stops reading until `resume` is called. The peer may send right after the handshake, and its messages must wait
+   * while the mesh decides whether to keep this link.
+   */
   pause(): void {
     this.#socket.pause()
   }

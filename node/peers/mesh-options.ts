@@ -1,4 +1,4 @@
-/** Options of the mesh and of its two kinds of links. */
+/** The options of the mesh, and the interfaces of the sockets and of the dial function that it uses. */
 import type { Clock, GroupId, VoteRequest } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
@@ -8,7 +8,7 @@ import type { HandshakeOptions } from './handshake.ts'
 export interface PeerSocket extends FrameSocket {
   /** Calls `handler` when the socket closes, with the reason that the other end gave, if any. */
   onClose(handler: (why?: string) => void): void
-  /** The other end's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
+  /** The peer's wall-clock time minus this node's monotonic time. Undefined until the peer has sent its time. */
   readonly clockOffsetMs?: number | undefined
   /**
    * Pings the other end. `done` is called once: with false if there is no response within `timeoutMs`, or if the socket
@@ -16,12 +16,13 @@ export interface PeerSocket extends FrameSocket {
    */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void
   /**
-   * Throws an Error unless the other end has presented a certificate for the host of this URL. Absent: none is needed.
+   * Throws an Error unless the other end has presented a certificate for the host of this URL. The method is absent if
+   * this socket needs no certificate.
    */
   readonly checkCertificate?: ((url: string) => void) | undefined
 }
 
-/** Called with the result of a dial. */
+/** The callbacks that report the progress of one attempt to connect to a peer. */
 export interface DialHandlers {
   onOpen(socket: PeerSocket): void
   /** Called when the connection is refused, because no process listens at the address. `onClose` is called next. */
@@ -49,8 +50,10 @@ export interface MeshOptions extends HandshakeOptions {
   /** Bulk messages are dropped while more than this many unsent bytes are buffered for a peer. */
   readonly bufferBytesMax: number
   readonly handshakeTimeoutMs: number
-  /** A link that is silent for twice this time is dead. */
+  /**
+   * How often each link is pinged, milliseconds. A link that stays silent for about twice this time is closed as dead.
+   */
   readonly pingIntervalMs: number
-  /** Observes the vote requests of other nodes. */
+  /** Called with each vote request of another node before Raft gets it, to warn about differing member lists. */
   readonly onVoteRequest?: (request: VoteRequest) => void
 }

@@ -54,7 +54,10 @@ interface Peer {
    * carries them, was missing.
    */
   fallbackUsedMs: number
-  /** The last process that has announced its shutdown. */
+  /**
+   * The identity of the last process of this peer that has announced its shutdown. Once its links have closed, it gets
+   * no new one.
+   */
   stopping: PeerIdentity | undefined
   /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
@@ -66,7 +69,9 @@ interface Peer {
   calls: number
   /** The last process with this member's id that was rejected, so that each rejection is logged only once. */
   refused: PeerIdentity | undefined
-  /** The last logged reason for which the peer rejects this node. */
+  /**
+   * The last reason that the peer gave for rejecting this node. It is kept so that the same reason is not logged again.
+   */
   why: string
 }
 
@@ -83,13 +88,14 @@ const CONTROL = new Set<Message['type']>([
 ])
 
 /**
- * Chunks and bodies for a peer are dropped while more than this many unsent bytes are buffered for it. Appends have
- * priority, and an installing node retries.
+ * Answers with checkpoint chunks, entries or pages are dropped while more than this many unsent bytes are buffered for
+ * the peer. So they leave room for Raft's appends, and the peer asks again.
  */
 const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 
 /**
- * How often an unverified process may dial in before it is rejected. With its backoff this takes a third of a second.
+ * How often a process with a member's id and an unknown data directory may dial in, without being reached at the
+ * member's address, before it is rejected. With its backoff, these attempts take about a third of a second.
  */
 const DIAL_INS_MAX = 6
 
@@ -157,7 +163,7 @@ export class Mesh implements Transport {
     return (dialed ?? accepted) !== undefined
   }
 
-  /** The peer's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
+  /** The peer's wall-clock time minus this node's monotonic time. Undefined until the peer has sent its time. */
   clockOffset(peer: string): number | undefined {
     return this.#links(peer).find(({ clockOffsetMs }) => clockOffsetMs !== undefined)?.clockOffsetMs
   }
@@ -178,7 +184,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /** The open links to the peer, the one for control first. */
+  /** The open links to the peer. The one that this node dialed, which carries the control traffic, comes first. */
   #links(peer: string): Link[] {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
     return [dialed, accepted].filter((link) => link !== undefined)
@@ -189,18 +195,21 @@ export class Mesh implements Transport {
     return this.#peers.get(peer)?.down === true
   }
 
-  /** Sends a Raft message, or drops it if no link is available. */
+  /** Sends a Raft message, or drops it if there is no link. An append is also dropped if the send buffer is full. */
   send(message: Message): void {
     const peer = this.#peers.get(message.to)
     if (peer === undefined) return
     const link = CONTROL.has(message.type) ? (peer.dialed ?? peer.accepted) : this.#bulk(peer)
     if (link === undefined) return
-    // The message is addressed to another incarnation than the one on this link, which would drop it.
+    // Drop a message that is addressed to another data directory (incarnation) than the one at the end of this link.
     if (message.toIncarnation !== '' && message.toIncarnation !== link.peer.incarnation) return
     link.write((writer) => writeRaftMessage(writer, this.#options.group, message))
   }
 
-  /** Sends a log frame to the leader, or drops it if no link is available. The router resends on the next `onRoute`. */
+  /**
+   * Sends a log frame to the leader, or drops it if there is no link or its send buffer is full. The router resends
+   * frames that are not applied.
+   */
   forward(to: string, frame: Uint8Array): void {
     this.#sendBulk(to, EnvelopeKind.forward, frame)
   }
@@ -229,7 +238,10 @@ export class Mesh implements Transport {
     return [...this.#peers.keys()]
   }
 
-  /** Whether a note could overtake requests or replies of the last `withinMs`, because they were sent on the other link. */
+  /**
+   * Whether a note that is sent now could overtake requests or replies of the last `withinMs`. That can happen if they
+   * were sent on the dialed link while the accepted link, which now carries the note, was missing.
+   */
   mayOvertake(to: string, withinMs: number): boolean {
     const peer = this.#peers.get(to)
     return peer?.accepted !== undefined && this.#options.clock.now() - peer.fallbackUsedMs < withinMs
@@ -281,7 +293,10 @@ export class Mesh implements Transport {
     return link !== undefined && link.bufferedBytes <= bytesMax ? link : undefined
   }
 
-  /** Handles a new link. It is used once no other process with the same id has precedence. */
+  /**
+   * Handles a link whose handshake is complete. Adopts it as a link to its peer, unless the peer is unknown or shutting
+   * down, or another process has a better claim to the peer's id.
+   */
   #onLink(link: Link, direction: Direction): void {
     if (this.#isStopped) return link.close()
     const peer = this.#peers.get(link.peer.node)
@@ -341,7 +356,10 @@ export class Mesh implements Transport {
     })
   }
 
-  /** Rejects the link of a displaced process, and names its successor in the reason. */
+  /**
+   * Closes the link of a process that has lost its node id to another process, and tells it which data directory now
+   * has that id.
+   */
   #displace(peer: Peer, link: Link, successor: Link): void {
     for (const direction of ['dialed', 'accepted'] as const) {
       if (peer[direction] !== link) continue

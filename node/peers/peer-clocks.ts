@@ -5,7 +5,10 @@
 import type { WebSocket } from 'ws'
 
 const INTERVAL_MS = 5_000
-/** A smaller skew is not reported. Clocks that a time service synchronizes differ by much less. */
+/**
+ * The node warns if its clock differs from those of the other members by more than this many milliseconds. Clocks that
+ * a time service synchronizes differ by much less.
+ */
 const TOLERANCE_MS = 2_000
 /** How many readings of a peer's clock are kept per socket. The least delayed one is used. */
 const SAMPLES_MAX = 3
@@ -13,10 +16,10 @@ const SAMPLES_MAX = 3
 export class PeerClocks {
   readonly #wallNow: () => number
   readonly #now: () => number
-  /** Per socket: the peer's wall-clock time at time 0 of this node's monotonic clock. */
+  /** For each socket, the latest measurements of the peer's wall-clock time minus this node's monotonic time. */
   readonly #samples = new Map<object, readonly number[]>()
 
-  /** `now` is a monotonic clock. */
+  /** `wallNow` reads this host's wall clock and `now` its monotonic clock, both in milliseconds. */
   constructor(wallNow: () => number, now: () => number) {
     this.#wallNow = wallNow
     this.#now = now
@@ -43,9 +46,7 @@ export class PeerClocks {
     this.#samples.set(socket, [...samples.slice(1 - SAMPLES_MAX), Number(time) - this.#now()])
   }
 
-  /**
-   * The peer's wall-clock time at time 0 of this node's monotonic clock. Undefined until the peer has sent its time.
-   */
+  /** The peer's wall-clock time minus this node's monotonic time. Undefined until the peer has sent its time. */
   offsetOf(socket: object): number | undefined {
     const samples = this.#samples.get(socket)
     // Network delay makes the peer's clock appear late, so the highest sample is the most accurate.
@@ -53,9 +54,9 @@ export class PeerClocks {
   }
 
   /**
-   * How many milliseconds this clock is ahead of the others; below 0 when it is behind. Undefined while no peer has sent its time. When
-   * the others disagree, the nearest one counts, unless more than half of them are further away. So one wrong clock elsewhere raises no
-   * warning here.
+   * How many milliseconds this host's clock is ahead of the peers' clocks; below 0 if it is behind. It is the median,
+   * by magnitude, of the differences on all sockets, so a minority of wrong clocks elsewhere raises no warning here.
+   * Undefined while no peer has sent its time.
    */
   get aheadMs(): number | undefined {
     const own = this.#wallNow() - this.#now()

@@ -16,8 +16,8 @@ import type { PeerClocks } from './peer-clocks.ts'
 const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 /**
- * Whether no process listens at any address of the name that was dialed. If the addresses failed in different ways, `code` is that of
- * the first one, and the process may live behind another one.
+ * Whether a failed dial proves that no process listens at any address of the peer's host name. The error's own `code`
+ * is not enough: it is that of the first address, and the process may listen at another one.
  */
 export function isRefusal(error: Error): boolean {
   const codes = (error instanceof AggregateError ? error.errors : [error]).map(({ code }) => code)
@@ -35,7 +35,7 @@ export interface PeerTls {
   readonly plain: 'refuse' | 'allow'
 }
 
-/** Optional dependencies of a peer socket. */
+/** The optional clock comparison and TLS settings of a socket between nodes. */
 export interface PeerSocketOptions {
   /** Compares the clock of this host with those of the peers. */
   readonly clocks?: PeerClocks | undefined
@@ -98,14 +98,17 @@ function isPlaintextPeer({ message }: Error): boolean {
 }
 
 /**
- * The message of the error. When a name has several addresses, each of them has failed in its own way, and the error itself has no
- * message.
+ * Returns the text of a dial error. If the host name has several addresses, the error itself has no message, so the
+ * messages for all addresses are joined.
  */
 function describe(error: Error): string {
   return error instanceof AggregateError ? error.errors.map((each: Error) => each.message).join(', ') : error.message
 }
 
-/** A socket that exchanges clock times once the handshake is complete and `watch` is called. */
+/**
+ * The WebSocket of a link between nodes. It adds the check of the peer's certificate, and exchanges clock readings with
+ * the peer once `watch` is called after the handshake.
+ */
 export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
   readonly #socket: WebSocket
   readonly #clocks: PeerClocks | undefined

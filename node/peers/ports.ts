@@ -44,7 +44,7 @@ export interface RequestInbox {
   onRequests(from: string, requests: readonly PeerRequest[]): void
   onReplies(replies: readonly PeerReply[]): void
   onNotes(from: string, notes: readonly PeerNote[]): void
-  /** No link to the peer is left. */
+  /** Called when the last link to the peer has closed. */
   onLost(peer: string): void
 }
 
@@ -65,7 +65,7 @@ export interface SpaceInbox {
 
 /** Tells the mesh which data directories are members, and which were replaced. `MemberReplacer` implements it. */
 export interface MemberRegister {
-  /** How this node's log lists the data directory of a connecting peer. */
+  /** Returns whether the applied membership has the peer's data directory, another one under its id, or neither. */
   listing(peer: PeerIdentity): Listing
   /** Called when a link is rejected. Returns a notice for the peer if another data directory has replaced its own. */
   replacementNotice(peer: PeerIdentity): Replacement | undefined
@@ -74,12 +74,15 @@ export interface MemberRegister {
 }
 
 /**
- * Exchanges boot ids in handshakes, to detect a data directory that is an old copy of itself. `DataLossGuard`
- * implements it.
+ * Exchanges boot ids in handshakes, to detect that a node's data directory was rolled back to an old copy.
+ * `DataLossGuard` implements it.
  */
 export interface BootWitness {
   /** The newest boot id of `node` in this node's log. */
   knownBootOf(node: string): number | undefined
-  /** Reports this node's newest boot id in the log of the peer `from`. Called before any message of that link. */
+  /**
+   * Called with the newest boot id that the log of the peer `from` has for this node, before any message of that link
+   * is handled.
+   */
   onKnownBoot(from: string, bootId: number): void
 }

@@ -3,7 +3,8 @@
  * link's handshake. A flag shows whether the sender knew the receiver's incarnation, which it does not before entry 1
  * exists.
  *
- *     append request: f64 term, f64 prevIndex, f64 prevTerm, f64 commit, u32 entries | (f64 term, u8 type, u32 length)* | data*
+ *     append request: f64 term, f64 prevIndex, f64 prevTerm, f64 commit, u32 entries |
+ *                     (f64 term, u8 type, u32 length)* | data*
  *     append response: f64 term, f64 index, f64 hintIndex, f64 hintTerm, f64 doubt, u8 success
  *     heartbeat: f64 term, f64 commit, f64 round, f64 trusted      heartbeat response: f64 term, f64 round, f64 doubt
  *     all others, since they are rare: one MessagePack array
@@ -26,7 +27,10 @@ const APPEND_HEADER_BYTES = 36
 const ENTRY_HEADER_BYTES = 13
 const APPEND_RESPONSE_BYTES = 41
 
-/** Entries are copied out of a message that is more than this many times as large as they are. */
+/**
+ * Received entries are copied if the buffer of their WebSocket message is more than this many times their size, so that
+ * caching them does not keep the whole buffer in memory.
+ */
 const OVERHEAD_FACTOR_MAX = 8
 
 /** The two ends of the link on which a message travels. */

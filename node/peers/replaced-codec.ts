@@ -7,9 +7,9 @@
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
 export interface Replacement {
-  /** Index of a committed membership that lists the id, but not that directory. */
+  /** The log index of a committed membership that lists the receiver's node id with another data directory. */
   readonly index: number
-  /** The incarnation that is the member now. */
+  /** The incarnation of the data directory that has replaced the receiver's. */
   readonly by: string
 }
 

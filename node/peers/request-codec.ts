@@ -15,8 +15,8 @@ export interface PeerRequest {
   readonly nonce: number
   readonly responder: number
   /**
-   * The epoch of the responder's attachment, as far as the sending node knew it. By comparing it with its own, the
-   * receiving node learns which of the two has the outdated state.
+   * The epoch of the responder's attachment, as the sending node knew it. The receiving node compares it with the epoch
+   * in its own replica, to learn which of the two nodes has outdated state.
    */
   readonly epoch: number
   /** The node that waits for the reply, if another one has forwarded the request; '' otherwise. */
@@ -31,14 +31,17 @@ export interface PeerReply {
   /** The nonce that came with the request. */
   readonly nonce: number
   readonly message: Uint8Array | null
-  /** What went wrong, if the message is null. */
+  /** The error code if the request has failed, in which case `message` is null. */
   readonly code?: ErrorCode
   readonly error?: string
   /** The details of the error that the responder's handler threw. Present only with the code `Remote`. */
   readonly thrown?: ErrorDetails
-  /** No responder has received the request, so another one may be tried. */
+  /** True if the request failed before any responder received it, so it can safely be sent to another responder. */
   readonly unseen?: boolean
-  /** The node that waited for the reply has checked it, and forwards it because the requester has moved. */
+  /**
+   * True if the node that waited for this reply has already matched it to its request, and forwards it because the
+   * requester's session has moved to another node. The receiver delivers it without a further check.
+   */
   readonly checked?: boolean
   /**
    * Epoch of the requester's attachment to which the reply was forwarded. Absent when the reply goes to the request's
@@ -49,7 +52,10 @@ export interface PeerReply {
 
 /** A notification between nodes. Notes stay in order with requests and replies. */
 export type PeerNote =
-  /** The requester has moved to the receiver of this note. That node waits for the reply from now on. */
+  /**
+   * Hands over a pending request, because the requester's session has moved to the node that receives this note. That
+   * node waits for the reply from now on.
+   */
   | {
       readonly type: 'waits'
       readonly requester: number
@@ -67,7 +73,8 @@ export type PeerNote =
   /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
   /**
-   * Acknowledges a peer's shutdown note (`parting`). It arrives after all messages that were sent to that peer before.
+   * Acknowledges a peer's shutdown note (`parting`). It follows all earlier messages to that peer on the link, so the
+   * peer knows that it has received them.
    */
   | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
   /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */

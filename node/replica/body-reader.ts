@@ -26,7 +26,7 @@ const CACHE_BYTES_MAX = 16 * READ_BYTES_MAX
 const READS_MAX = 2
 
 export interface EntrySource {
-  /** Returns the entry if it is in memory. */
+  /** Returns the log entry with this index if Raft has it in memory. */
   entry(index: number): Entry | undefined
   /** Returns the last applied index. Entries up to this index are committed, so they will not change. */
   appliedIndex(): number
@@ -50,9 +50,12 @@ export class BodyReader {
   readonly #cache = new Map<number, Entry>()
   #cacheBytes = 0
   #wasCacheUsed = false
-  /** The callbacks that wait for each entry, in request order. Each consumer that is attached here has one at most. */
+  /**
+   * The callbacks that wait for each log entry to be loaded, by its index, in request order. Each consumer on this node
+   * has at most one, which bounds the map.
+   */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
-  /** Entries that are being read. */
+  /** The indexes of the entries for which a read from the log is in progress. */
   readonly #reading = new Set<number>()
   /** Entries that this node does not hold and is fetching from other nodes. */
   readonly #recovering = new Set<number>()
@@ -85,8 +88,8 @@ export class BodyReader {
   }
 
   /**
-   * Gets an entry that `get` does not return. Calls back with true when the entry is in memory, or with false when no
-   * message needs it any more.
+   * Loads an entry that is not in memory, from the log or from a peer. Calls back with true once `get` can return it,
+   * or with false if no message needs it any more.
    */
   fetch(index: number, done: (isHeld: boolean) => void): void {
     const waiting = this.#waiting.get(index)

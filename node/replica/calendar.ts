@@ -1,6 +1,6 @@
 /**
- * The due times of schedules. Cron expressions depend on time zone data, which differs between nodes, so none of this is
- * part of the machine. All times are by the wall clock, milliseconds.
+ * The due times of schedules. Cron expressions depend on time zone data, which differs between nodes, so none of this
+ * is part of the machine. All times are by the wall clock, milliseconds.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
@@ -17,13 +17,19 @@ export class Calendar {
   readonly #everyMs: number
   readonly #cron: CronTimes | undefined
 
-  /** Returns the calendar of a rule, or undefined if the rule is invalid or this node does not know its time zone. */
+  /**
+   * Returns the calendar for a schedule's rule (its cron expression or interval), or undefined if the rule is invalid
+   * or this node does not know its time zone.
+   */
   static of(rule: ScheduleRule): Calendar | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? read : undefined
   }
 
-  /** Returns why this node cannot read the rule, or undefined if it can. */
+  /**
+   * Returns why a schedule's cron expression, time zone or interval is unusable on this node, or undefined if it is
+   * fine.
+   */
   static problemOf(rule: ScheduleRule): string | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? undefined : read.message
@@ -38,7 +44,7 @@ export class Calendar {
     }
   }
 
-  /** Throws MeshError Validation. */
+  /** Throws MeshError `Validation` if the cron expression or interval is invalid, or the time zone is unknown. */
   constructor(rule: ScheduleRule) {
     const problem = scheduleRuleProblem(rule)
     if (problem !== undefined) throw new MeshError('Validation', problem)
@@ -55,16 +61,17 @@ export class Calendar {
   }
 
   /**
-   * Returns the first due time after `afterMs`, for a schedule whose next run was planned for the later time `dueMs`. A
-   * rule with an interval keeps its phase.
+   * Replans a schedule after the clock was set back: returns its first due time after `afterMs`. For a schedule with an
+   * interval, the result is a whole number of intervals before `dueMs`, the due time that was planned before.
    */
   rewind(dueMs: number, afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + ((dueMs - afterMs) % this.#everyMs || this.#everyMs)
   }
 
   /**
-   * Returns the due time to run now, for a schedule that has been due since `dueMs`. The result is after `nowMs` if the
-   * policy `missed` skips all missed runs. Yields after each step, since a search may take milliseconds.
+   * Chooses which due time to run now, for a schedule that has been due since `dueMs` and may have missed runs. The
+   * policy `missed` says whether to catch up on all of them, the last or none; with none, the result may be after
+   * `nowMs`. Yields after each step, since a search may take milliseconds.
    */
   *runFor(dueMs: number, nowMs: number, missed: MissedPolicy): Generator<undefined, number> {
     if (nowMs - dueMs <= MISSED_AFTER_MS) return dueMs

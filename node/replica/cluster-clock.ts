@@ -14,7 +14,7 @@ export interface ClusterClockOptions {
   readonly wallNow: () => number
   /** The voters besides this node. */
   readonly others: () => readonly string[]
-  /** The member's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
+  /** Returns the member's wall-clock time minus this node's monotonic time, or undefined if it is unknown. */
   readonly offsetOf: (member: string) => number | undefined
 }
 

@@ -18,8 +18,9 @@ export interface CoordinatorOptions {
 export class Coordinator {
   readonly #options: CoordinatorOptions
   /**
-   * The members whose heartbeats are still to be reported. The value is the member's last heartbeat time in the machine
-   * when the first report was sent, and undefined before that report.
+   * The Kafka group members whose heartbeats are still to be reported to the log. The value is the member's heartbeat
+   * time in the machine when it was first reported, or undefined before that. When the machine's time differs from it,
+   * a report has been applied.
    */
   readonly #heard = new Map<number, number | undefined>()
   readonly #watchers = new Map<string, Set<() => void>>()
@@ -64,7 +65,10 @@ export class Coordinator {
     if (!this.#isStopped) this.#cancelReport ??= this.#options.clock.setTimer(HEARTBEAT_REPORT_MS, () => this.#report())
   }
 
-  /** A report may be lost, so a member stays in the reports until the machine has a new time for it. */
+  /**
+   * Sends the leader the list of the Kafka group members that have sent heartbeats. A report may be lost, so a member
+   * is listed again until the machine shows a newer heartbeat time for it.
+   */
   #report(): void {
     const { group, machine, router } = this.#options
     this.#cancelReport = undefined

@@ -11,11 +11,14 @@ const NEVER = Number.POSITIVE_INFINITY
 const SECOND_MS = 1_000
 /** One day. No UTC offset is larger than this, and no zone changes its offset twice within two days. */
 const DAY_MS = 86_400_000
-/** How far ahead to search. Any date falls on the same day of the week again within 40 years. */
+/** How far ahead to search for a due time. Any date falls on the same day of the week again within 40 years. */
 const HORIZON_MS = 41 * 365 * DAY_MS
-/** These years include every possible calendar: a leap year and a common year that begin on each day of the week. */
+/**
+ * The years in which an expression is tested for matching any date at all. They include every possible calendar: a leap
+ * year and a common year that begin on each day of the week.
+ */
 const SAMPLE_YEARS = '2001-2028'
-/** `sloppyRanges` accepts steps such as `5/15`. */
+/** The options for the cron library: it treats all times as UTC, and `sloppyRanges` accepts steps such as `5/15`. */
 const OPTIONS = { utcOffset: 0, sloppyRanges: true }
 
 /** A cache of date formatters by the lower-case name of their zone, since creating a formatter is slow. */
@@ -29,7 +32,7 @@ export class CronTimes {
   /** False if the expression matches no date at all. Without this check the library would search 400 years. */
   readonly #matchesAnyDate: boolean
 
-  /** Throws MeshError Validation. */
+  /** Throws MeshError `Validation` if the cron expression is invalid or the time zone is unknown. */
   constructor(expression: string, timeZone: string) {
     this.#format = timeZone === 'UTC' ? undefined : formatOf(timeZone)
     const fields = expression.trim().split(/ +/)
@@ -76,7 +79,8 @@ export class CronTimes {
   }
 
   #nextByLocalTime(afterMs: number): number {
-    // After the clock was set back, the latest local time that has been reached is the one just before the change.
+    // If the zone's clocks were set back in the last day, search from the local time just before that change, so that a
+    // local time that occurs twice is not due again.
     const changeMs = this.#changeIn(afterMs - DAY_MS, afterMs)
     const reachedMs = changeMs === undefined ? -NEVER : changeMs - 1 + this.#offsetAt(changeMs - 1)
     const localMs = this.#nextLocal(Math.max(reachedMs, afterMs + this.#offsetAt(afterMs)))
@@ -120,7 +124,7 @@ export class CronTimes {
     return after * SECOND_MS
   }
 
-  /** Local time minus UTC. */
+  /** Returns the time zone's UTC offset (local time minus UTC) at the instant `ms`, in milliseconds. */
   #offsetAt(ms: number): number {
     const [, sign, hours, minutes, seconds = 0] =
       /GMT(.)(\d+):(\d+)(?::(\d+))?/.exec(this.#format?.format(ms) ?? '') ?? []

@@ -1,6 +1,7 @@
 /**
- * Counts the disk space that streams will need for their copies of the publishes that the leader has admitted, but not
- * yet applied. Once an entry is applied, the machine counts that space.
+ * Streams copy their messages from the log into segment files. This counts the disk space that those copies will need
+ * for the publishes that the leader has admitted but not yet applied. Once an entry is applied, the machine counts that
+ * space.
  */
 import type { LogIndex } from '../../raft/index.ts'
 

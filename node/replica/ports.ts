@@ -16,9 +16,11 @@ export interface ReplicaNode {
   readonly machineUpgrade: VersionRegister
 }
 
-/** `Gateway`: the clients that are connected to this node. */
+/**
+ * The interface through which the replica passes effects and backpressure to the `Gateway`, for this node's clients.
+ */
 export interface ClientEffects {
-  /** Called with every effect of every entry. Those for other nodes are ignored. */
+  /** Called with every effect of every applied entry. The gateway ignores those for sessions on other nodes. */
   perform(effect: Effect): void
   /** Called when a checkpoint was installed. The effects describe this node's sessions in the new state. */
   resync(effects: Iterable<Effect>): void
@@ -26,9 +28,12 @@ export interface ClientEffects {
   throttle(isFull: boolean): void
 }
 
-/** `Requests`: requests and replies follow sessions that move between nodes. */
+/**
+ * The interface through which `Requests` learns that sessions move between nodes, so that their requests and replies
+ * can follow them.
+ */
 export interface SessionWatcher {
-  /** Called with every effect, after the gateway. */
+  /** Called with every effect of every applied entry, after the gateway has performed it. */
   perform(effect: Effect): void
   /** Called when a checkpoint was installed in place of the machine's state. */
   resync(): void
@@ -39,7 +44,10 @@ export interface CheckpointKeeper {
   /** Called with every applied entry, in order, after its effects. */
   applied(index: LogIndex, bytes: number): void
   leaderChanged(leader: NodeId | undefined): void
-  /** The leader offers a checkpoint in place of entries that its log no longer holds. */
+  /**
+   * Called when the leader offers this node a checkpoint, because its log no longer holds the entries that this node
+   * needs.
+   */
   onInstall(offer: InstallOffer): void
 }
 
@@ -55,12 +63,14 @@ export interface SealWriter {
 
 /** `Backfiller`: backfills the groups of streams, by proposing backfill frames with messages from segments. */
 export interface GroupBackfiller {
-  /** Called when this node is the leader and its machine has caught up. */
+  /** Starts backfilling. Called when this node has become the leader and has applied all entries of earlier terms. */
   start(): void
   stop(): void
   /** Checks all groups for backfill frames that were proposed but have had no effect. Call about once a second. */
   check(): void
-  /** Called when the group with this id has changed. */
+  /**
+   * Called when the stream group with this id may need a backfill, or the stream with this id has dead letters to copy.
+   */
   wake(id: number): void
 }
 
@@ -69,9 +79,15 @@ export type MemberRole = 'voter' | 'learner' | 'none'
 
 /** `Readiness`: decides whether this node serves clients. */
 export interface ReplicaObserver {
-  /** Called when the leader has changed, or has become established. */
+  /**
+   * Called when this node's role or the leader changes, and when this node, as a new leader, has applied the first
+   * entry of its term.
+   */
   onRole(change: RoleChange): void
-  /** The entry that registers this boot of the node is applied. */
+  /**
+   * Called when this node has applied the entry that records its current boot, and so has caught up with everything
+   * that was committed before it started.
+   */
   onRegistered(): void
   /** A membership was applied. `member` is this node's role in it. */
   onMembership(member: MemberRole): void
@@ -79,9 +95,15 @@ export interface ReplicaObserver {
 
 /** `DataLossGuard`: tracks whether this node is in doubt, that is, may have lost synced votes or entries. */
 export interface DoubtKeeper {
-  /** Called when the node is no longer in doubt. `doubt` is the number of the doubt that has ended. */
+  /**
+   * Called when the node is trusted again after it may have lost synced votes or entries (a *doubt*). `doubt` is the
+   * serial number of that incident.
+   */
   onTrusted(doubt: number): void
-  /** This node has lost synced data. The callee must call `RaftDriver.beginDoubt`. */
+  /**
+   * Called when Raft finds that this node has lost data that it had synced. The callee must call
+   * `RaftDriver.beginDoubt`, so that the cluster stops relying on that data.
+   */
   onForgotten(why: string): void
 }
 

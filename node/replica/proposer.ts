@@ -30,7 +30,7 @@ export interface ProposerOptions {
   /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   readonly machine: Pick<Machine, 'appliedIndex'> & { readonly streams: Pick<Machine['streams'], 'extraCopyBytes'> }
-  /** Called when timestamps go back by this many milliseconds. */
+  /** Called when the cluster's clock was set back by `ms` milliseconds, so new messages get earlier timestamps. */
   readonly onClockSetBack?: (ms: number) => void
 }
 
@@ -41,7 +41,10 @@ export interface ProposerOptions {
  */
 const CLOCK_TOLERANCE_MS = 2_000
 
-/** The maximum number of bytes of frames that wait for the log. The routers of several nodes hold as much by default. */
+/**
+ * The maximum total size of the frames that wait to be proposed; further frames are dropped, and resent later. By
+ * default, the routers of several nodes together hold about as much.
+ */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 
 /**
@@ -50,7 +53,10 @@ const WAITING_BYTES_MAX = 256 * 1024 * 1024
  */
 const RETRY_MS = 100
 
-/** The machine's time was `timeMs` when the monotonic clock read `sinceMs`. */
+/**
+ * A reference point from which the leader computes machine time: it was `timeMs` when the monotonic clock read
+ * `sinceMs`.
+ */
 interface TimeBase {
   readonly timeMs: number
   readonly sinceMs: number
@@ -80,12 +86,15 @@ export class Proposer implements FrameInbox {
     this.#clockTimers = new TimerWatch(clock, wallNow, advance)
   }
 
-  /** Called when this node becomes leader. Frames are accepted from now on, and wait for `begin`. */
+  /** Called when this node becomes leader. Frames are accepted from now on, but are proposed only after `begin`. */
   lead(): void {
     this.#isLeading = true
   }
 
-  /** Called when the leader's machine has caught up. From now on, frames are proposed as entries. */
+  /**
+   * Starts proposing frames as entries. Called when the new leader has applied all entries of earlier terms, so that
+   * machine time can continue from its last value.
+   */
   begin(machine: Pick<Machine, 'timeMs' | 'wallMs' | 'version'>): void {
     this.#machine = machine
     this.#timeBase = { timeMs: machine.timeMs, sinceMs: this.#options.clock.now() }
@@ -128,8 +137,9 @@ export class Proposer implements FrameInbox {
   }
 
   /**
-   * Schedules the machine's timers: `dueMs` is the machine time of the earliest one, and `dueClockMs` the wall-clock
-   * time of the earliest scheduled message. Called after every apply, so it must be cheap.
+   * Arranges for an entry to be proposed when the machine's next timer is due, since timers run only within entries.
+   * `dueMs` is the machine time of the earliest timer, and `dueClockMs` the wall-clock time of the earliest scheduled
+   * message. Called after every apply, so it must be cheap.
    */
   watchTimers(dueMs: number | undefined, dueClockMs?: number): void {
     if (this.#machine === undefined) return
@@ -158,17 +168,18 @@ export class Proposer implements FrameInbox {
   }
 
   /**
-   * Returns false if the log accepts no entry now: too many bytes are not committed yet, or the leadership is
-   * uncertain.
+   * Proposes the frames as one timestamped log entry. Returns false if Raft accepts no entry now, because too many
+   * bytes are not committed yet or the leadership is uncertain.
    */
   #propose(frames: readonly Uint8Array[], bytes: number): boolean {
-    // Frames are not copied into an entry that the log would refuse.
+    // Ask first, to avoid copying the frames into an entry that Raft would refuse.
     if (!this.#options.driver.canPropose(bytes)) return false
     const clockMs = this.#options.wallNow()
     this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)
     const wallMs = this.#wallMs
-    // Release 0.1.0 cannot parse an entry that has the additional clock timestamp.
+    // `clockMs` gets its own field in the entry only from the machine version on that has it, because release 0.1.0
+    // cannot parse such an entry.
     const isClockKnown = rulesOf(this.#machine!.version).hasClock
     const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
     const proposed = this.#options.driver.propose(entry)
@@ -198,9 +209,9 @@ export class Proposer implements FrameInbox {
 }
 
 /**
- * Returns the frame to propose while disk space is short. Only publishes are rejected, since they consume space.
- * Settles, detaches and deletes free space. Other control commands are small, and the machine's limits bound what they
- * create. A settle frame is proposed without the values that its jobs have reported.
+ * Returns the frame to propose in place of `frame` while disk space is short. A publish is replaced by its rejection,
+ * and a settle frame loses the job values that it reports. Other frames pass: detaches and deletes free space, and the
+ * machine's limits bound what the other control commands create.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)

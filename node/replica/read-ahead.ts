@@ -34,7 +34,9 @@ export class ReadAhead {
     return READ_BYTES_MIN
   }
 
-  /** Records a read of this length that ended before the entry `end`. */
+  /**
+   * Records that a log read of `bytes` ended before the entry `end`, so that a read which continues there is larger.
+   */
   ended(end: number, bytes: number): void {
     this.#next.delete(end)
     this.#next.set(end, Math.min(2 * bytes, READ_BYTES_MAX))

@@ -41,15 +41,18 @@ export interface ReplicaOptions {
   readonly group: GroupId
   readonly config: NodeConfig
   readonly boot: Boot
-  /** Raises this node's boot id above `bootId`. Resolves when `boot` has the new id. */
+  /**
+   * Stores a boot id for this node that is above `bootId`, after the cluster has refused the current one as too low.
+   * Resolves once the option `boot` has the new id.
+   */
   readonly raiseBootId: (bootId: number) => Promise<void>
   readonly identity: Identity
   readonly log: LogStorage
   /** The state that was recovered from a checkpoint at startup. */
   readonly recovered: RecoveredState | undefined
   /**
-   * Non-zero if the node is in doubt, that is, it may have lost votes or entries that it had synced. The number
-   * identifies the doubt.
+   * Non-zero if the node is in doubt, that is, it may have lost votes or entries that it had synced. The value is a
+   * serial number that tells such incidents apart.
    */
   readonly doubt: number
   readonly clock: Clock
@@ -62,17 +65,25 @@ export interface ReplicaOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-/** A machine's state as a checkpoint holds it, and the checkpoint's mark. */
+/** The machine's state as read from a checkpoint, and the log index, term and membership at which it was captured. */
 export interface RecoveredState {
   readonly mark: SnapshotMark
   readonly restored: RestoredState
 }
 
-/** Interval of the checks for stalled frames and clock jumps. Milliseconds. */
+/**
+ * How often the replica does its periodic work, such as resending stalled frames and noticing clock jumps.
+ * Milliseconds.
+ */
 const CHECK_MS = 1_000
-/** A ReadIndex fails when no majority confirms it in this time. Milliseconds. */
+/**
+ * How long `barrier` waits for a majority to confirm the commit index (Raft's ReadIndex) before it fails. Milliseconds.
+ */
 const BARRIER_MS = 5_000
-/** Longest delay of a commit notice to nodes whose clients are not waiting for the commit. Milliseconds. */
+/**
+ * How long the leader may delay telling a follower about a commit if none of that node's clients waits for it.
+ * Milliseconds.
+ */
 const COMMIT_NOTICE_MS = 10
 /** Poll interval for the new leader during a leadership transfer. Milliseconds. */
 const HANDOVER_POLL_MS = 5
@@ -99,7 +110,7 @@ export class Replica implements StateMachine {
   #membershipIndex: LogIndex = 0
   #member: MemberRole = 'none'
   #isArrivalLogged = false
-  /** The number of captures of the state that are under way. */
+  /** How many captures of the state are in progress. No entry is applied while there is one. */
   #captures = 0
 
   /**
@@ -228,7 +239,7 @@ export class Replica implements StateMachine {
     return this.#membership
   }
 
-  /** Index of the entry with that membership; 0 while none is applied. */
+  /** The log index of the newest applied membership entry, or 0 if none is applied. */
   get membershipIndex(): LogIndex {
     return this.#membershipIndex
   }
@@ -331,9 +342,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Sends the commit notice at once to nodes whose clients wait for these effects. All nodes are notified at once of
-   * changes that are not about messages, since an application may declare a queue through one node and use it through
-   * another.
+   * Tells those followers about the commit at once whose clients wait for these effects; the others learn of it a
+   * little later. If the entry is not just about messages, all followers are told at once, since an application may
+   * declare a queue through one node and use it through another.
    */
   #notifyAwaited(effects: readonly Effect[]): void {
     const { boot } = this.#options
@@ -470,8 +481,8 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Logs the first membership of an empty data directory. Only an operator knows whether the node is new or its volume
-   * is missing.
+   * Logs that a node which started with an empty data directory has bootstrapped or joined a cluster. It is usually a
+   * warning, since only an operator knows whether the node is new or its volume is not mounted.
    */
   #logArrival(isFounder: boolean, { clusterId, voters }: Membership): void {
     this.#isArrivalLogged = true

@@ -1,7 +1,8 @@
 /**
- * Exponential backoff for resending frames that have no effect yet: after the first check without progress, then after
- * two more checks, four, and so on up to `CHECKS_MAX`. Large frames start with a longer wait, since they take longer to
- * transmit. So retransmissions do not overload a slow cluster.
+ * Exponential backoff for resending frames to the leader, so that retransmissions do not overload a slow cluster. It
+ * counts the router's periodic checks: a frame that was not applied is resent after one check without progress, then
+ * after two more, four, and so on up to `CHECKS_MAX`. Large frames start with a longer wait, since they take longer to
+ * transmit.
  */
 
 const CHECKS_MAX = 16

@@ -44,10 +44,16 @@ interface PendingFrame {
 interface SessionFrames {
   readonly epoch: number
   readonly sequenced: PendingFrame[]
-  /** How many of the pending publish and control frames have been sent. The others wait for the send window. */
+  /**
+   * How many of the session's pending publish and control frames have been sent to the leader. The others are held back
+   * by flow control (send-window.ts).
+   */
   sent: number
   readonly window: SendWindow
-  /** Settle frames by tag, in the order in which they were sent. */
+  /**
+   * The session's settle frames that are not applied yet, in the order in which they were sent. Each is keyed by its
+   * tag, which the answer to the frame repeats.
+   */
   readonly settles: Map<number, Uint8Array>
   /**
    * The sequence number that the machine expected at the last gap, for which the frames were already resent. The
@@ -110,7 +116,7 @@ export class Router implements FrameSender {
     for (const session of this.#sessions.values()) {
       const { sequenced, settles } = session
       if (session.sequencedBackoff.isDue(sequenced[0]?.frame, sequenced.at(-1)?.frame)) {
-        // The frames that were resent after a gap may be lost as well.
+        // The frames that were resent after a gap may be lost as well, so react again if the machine reports that gap.
         session.resentFrom = 0
         session.sent = Math.max(1, session.sent)
         this.#sendSequenced(session, 0)
@@ -153,13 +159,19 @@ export class Router implements FrameSender {
     this.#fillWindow(frames)
   }
 
-  /** Records that the client has seen all outcomes up to `seen`. */
+  /**
+   * Records that the session's client has seen all outcomes up to the sequence number `seen`. That makes room for new
+   * outcomes, so frames that were held back may now be sent.
+   */
   onSeen(session: number, seen: number): void {
     const frames = this.#sessions.get(session)
     if (frames?.window.onSeen(seen)) this.#fillWindow(frames)
   }
 
-  /** Whether frames of the session wait until its client reports which outcomes it has seen. */
+  /**
+   * Whether the session's frames are held back until its client acknowledges outcomes, because the machine may have no
+   * room for more of them.
+   */
   awaitsClient(session: number): boolean {
     const frames = this.#sessions.get(session)
     return frames !== undefined && frames.sent === 0 && frames.sequenced.length > 0 && frames.window.awaitsClient
@@ -175,7 +187,9 @@ export class Router implements FrameSender {
     this.#send(frame)
   }
 
-  /** Submits a node command, and holds it under `key` until `done(key)`. */
+  /**
+   * Sends a command of this node, such as an attach, to the leader, and keeps resending it until `done(key)` is called.
+   */
   submitCommand(key: string, frame: Uint8Array): void {
     this.#commands.set(key, { frame, backoff: new ResendBackoff() })
     this.#send(frame)
@@ -193,7 +207,10 @@ export class Router implements FrameSender {
     this.#commands.delete(key)
   }
 
-  /** Releases the frames that an applied effect completes. Ignores effects for attachments that are not open here. */
+  /**
+   * Updates the pending frames for an effect of an applied entry: drops those that the effect shows to be applied, and
+   * resends after a gap or an installed checkpoint. Ignores effects for sessions that are not attached here.
+   */
   settleEffect(effect: Effect): void {
     switch (effect.type) {
       case 'confirm':

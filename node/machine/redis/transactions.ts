@@ -114,8 +114,8 @@ export function applyTransactions(
 }
 
 /**
- * Sealing is postponed until the end of the transaction, because the checks have assumed that the ids in the streams'
- * tails stay in memory.
+ * Applies the operations of one Redis transaction. Sealing is postponed until its end, because the checks before it
+ * have assumed that the entry ids in the streams' tails stay in memory.
  */
 function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
   const { state, context } = scope

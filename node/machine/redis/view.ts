@@ -31,7 +31,8 @@ export class RedisView {
     if (session === undefined) return undefined
     const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
     const result = readTransactions(state, session, nowMs, transactions)
-    // Wall times are whole milliseconds, so up to one more millisecond may have passed.
+    // Whether the key's TTL may have ended by now. Wall times are whole milliseconds, so up to one more millisecond may
+    // have passed.
     const isDue = ({ name }: { readonly name: string }) =>
       Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
     const mayBeExpired = transactions.some(
@@ -44,7 +45,10 @@ export class RedisView {
     return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
   }
 
-  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
+  /**
+   * If Redis cannot use the queue or stream of this name as a key, returns what it is, such as 'a compacted stream',
+   * for an error message. Otherwise returns undefined.
+   */
   whyUnusable(name: string): string | undefined {
     if (kindOf(this.#state, name) !== 'other') return undefined
     const stream = this.#state.streams.get(name)

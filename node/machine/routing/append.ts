@@ -13,8 +13,8 @@ import { deny } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
 /**
- * Returns the route with the stream that the attributes name, or a rejection of the append. If they name no stream,
- * returns `route`, the route of the destination, unchanged.
+ * Adds the stream that a message's attributes name to `route`, which is the route of the message's destination. Returns
+ * a rejection if the append is invalid or forbidden, and `route` unchanged if the attributes name no stream.
  */
 export function appendRoute(
   state: State,

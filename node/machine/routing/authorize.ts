@@ -20,7 +20,10 @@ import { route } from './route.ts'
  */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
-/** Returns a rejection if the session is denied the permission. The subject must be a valid name or pattern. */
+/**
+ * Returns a rejection unless the session's user has the permission for `subject`, which must be a valid name or pattern
+ * of a topic, queue, stream or exchange.
+ */
 export function deny(
   { users }: State,
   session: Pick<Session, 'user'>,
@@ -56,9 +59,9 @@ export function isOwn(state: State, session: Session, name: string): boolean {
 }
 
 /**
- * Whether the user may access the dead letters that came from the queue `origin`, without the permission for the queue
- * that holds them. Dead letters of an exclusive queue are only for its owner and for admins. `previousOwner` is the
- * owner in the dead-letter record, since a dead letter outlasts such a queue.
+ * Whether the user `name` may access the dead letters that came from the queue `origin`, without the permission for the
+ * queue that holds them. Dead letters of an exclusive queue are only for its owner and for admins. They outlast that
+ * queue, so `previousOwner` passes the owner from the dead-letter record.
  */
 export function mayHaveDeadLettersOf(
   { users, queues }: State,
@@ -73,8 +76,8 @@ export function mayHaveDeadLettersOf(
 }
 
 /**
- * Whether the name is that of a subscription's queue and is free. A session may create such a queue without a
- * permission for the name.
+ * Whether the name has the form that subscriptions use for their own queues (`sub.ID`), and no queue has it yet. A
+ * session may create such a queue without a permission for the name.
  */
 export function isSubscription(state: State, name: string): boolean {
   return OWN_QUEUE.test(name) && !state.queues.has(name)

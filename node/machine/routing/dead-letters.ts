@@ -32,7 +32,10 @@ import { type Queue, type QueueExchange, type State, type Stream, settingOf } fr
 import { arrivesWithoutPermission, routeExchange } from './exchanges.ts'
 import { withBoundStreams } from './streams.ts'
 
-/** Maximum length of the destination that a message stores. Routing keys that do not fit are dropped from the end. */
+/**
+ * Maximum length of the original destination that a message stores so that it can be republished as a dead letter.
+ * Routing keys that do not fit are dropped from the end.
+ */
 const SENT_CHARS_MAX = 8192
 
 /** The part of their destination that the messages of a queue must store, to be republished as dead letters. */
@@ -63,7 +66,10 @@ export function rememberedOf(published: PublishFrame, i: number, stored: StoredD
   return whole.length <= SENT_CHARS_MAX ? whole : remembered(destination)
 }
 
-/** Returns the destination without its headers, shortened to SENT_CHARS_MAX. */
+/**
+ * Returns the form of a destination that a message stores for dead-lettering: without headers, and with only as many
+ * routing keys as fit into about SENT_CHARS_MAX characters.
+ */
 function remembered(destination: string): string {
   const target = destinedExchange(destination)
   if (target === undefined) return destination
@@ -140,8 +146,8 @@ export function queuesPassed({ deaths, transfer }: MessageMetadata): ReadonlySet
 }
 
 /**
- * Whether the next hop would drop the dead-letter record of a queue that the message has passed. A cycle could then go
- * undetected.
+ * Whether dead-lettering the message once more would overflow its bounded list of dead-letter records. The list would
+ * then lose a queue that the message has passed, and a cycle could go undetected.
  */
 export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
   return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
@@ -205,13 +211,14 @@ export function deadLetterRoute(
 }
 
 /**
- * Whether an exchange passes a dead letter on to topics on which the creator of its queue may not publish. A route that
- * an operator has set, and one that names the topic, were checked when they were set.
+ * Whether an exchange passes a dead letter on to topics on which the creator of its source queue may not publish. False
+ * for a dead-letter route that an operator has set or that names the topic, since permissions for those were checked
+ * when they were set.
  */
 function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
   if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
   const queue = state.queues.get(name)
-  // The queue was deleted while the dead letter waited for its routing.
+  // The source queue was deleted while the dead letter waited for its routing, so its creator cannot be checked.
   if (queue === undefined) return true
   if (queue.creator === '' || state.overrides.of(queue).deadLetter !== undefined) return false
   return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))

@@ -1,6 +1,6 @@
 /**
- * Routes a message from an exchange to queues and streams. The route may lead through other exchanges. Each is visited once, so
- * cycles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
+ * Routes a message from an exchange to queues and streams. The route may lead through other exchanges. Each is visited
+ * once, so cycles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
  *
  * The exchange `amq.topic` has the topic bindings in addition to its own. So a message on a topic takes the same route
  * as one that is published to `amq.topic`.
@@ -53,7 +53,7 @@ export function routeExchange(
 /**
  * Whether a dead letter would arrive on a topic for which no user was authorized to publish. A dead letter has no
  * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the permission for the keys that
- * they match. One matching key must not authorize the other keys.
+ * they match. Each routing key becomes a topic, so each must match such a binding.
  *
  * `exchanges` are those that the dead letter reaches, and must include `amq.topic`.
  */
@@ -76,7 +76,10 @@ export function arrivesWithoutPermission(
   return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
 }
 
-/** The full names of the queues and streams that the keys of a default exchange stand for. Undefined for any other exchange. */
+/**
+ * A default exchange routes by name: returns the full names of the queues and streams that the routing keys stand for.
+ * Undefined if `exchange` is not a default exchange.
+ */
 export function namedQueues(state: State, exchange: string, keys: readonly string[]): readonly string[] | undefined {
   if (exchange === DEFAULT_EXCHANGE) return keys
   const host = state.exchanges.hostOfDefault(exchange)
@@ -87,7 +90,7 @@ export function isDefaultExchange(state: State, exchange: string): boolean {
   return namedQueues(state, exchange, []) !== undefined
 }
 
-/** Returns the queues or streams with these names, by id. Names that the table does not have are skipped. */
+/** Returns the queues or streams with these names, sorted by id. Unknown names are skipped. */
 function named<T extends Queue | Stream>(table: ReadonlyMap<string, T>, names: readonly string[]): T[] {
   if (table.size === 0) return []
   return byId(new Set(names.map((name) => table.get(name)).filter((each) => each !== undefined)))
@@ -108,7 +111,10 @@ interface Spread {
   readonly streams: ReadonlySet<Stream>
   readonly exchanges: ReadonlySet<QueueExchange>
   readonly cost: number
-  /** True: some of the exchanges compare headers. Without headers, the route is then incomplete. */
+  /**
+   * True if the message reaches an exchange that routes by headers. If no headers were given, the search stopped there,
+   * and the result is incomplete.
+   */
   readonly usesHeaders: boolean
 }
 

@@ -43,7 +43,10 @@ export function detachedListenersOf(state: State, topic: string): number[] {
   return away
 }
 
-/** Returns the listeners in the order of their ids. The array stays the same until any listener changes. */
+/**
+ * Returns the attached sessions that may respond to requests on the topic, in the order of their listener ids. The
+ * array is cached, and stays the same object until any listener changes.
+ */
 export function listenersOf(state: State, topic: string): readonly Listener[] {
   const known = state.listenerCache.get(topic)
   if (known !== undefined) return known

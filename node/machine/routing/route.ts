@@ -1,6 +1,6 @@
 /**
- * Where a message goes: from its destination to queues and streams. A destination is a topic, one queue, or an exchange with a
- * routing key (wire/model/destination.ts).
+ * Where a message goes: from its destination to queues and streams. A destination is a topic, one queue, or an exchange
+ * with a routing key (wire/model/destination.ts).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -32,7 +32,8 @@ export function route(state: State, destination: string): Route | RoutingRejecti
     if (queue !== undefined) return routeToQueue(state, queue)
   }
   const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
-  // Not cached: this route changes whenever a queue is created or deleted, and is cheap to find.
+  // Routes through a default exchange are not cached: they change whenever a queue is created or deleted, and are cheap
+  // to find.
   if (exchange !== undefined && isDefaultExchange(state, exchange.exchange)) return routePublished(state, exchange)
   // Headers differ from message to message, so routes through exchanges are cached without them.
   const cacheKey =
@@ -75,8 +76,8 @@ function match({ bindings }: State, topic: string): Route {
 }
 
 /**
- * The route of a message that is sent to one queue by name. As with topics, the queue may be exclusive to another
- * session.
+ * The route of a message that is sent to one queue by name. A queue that is exclusive to another session accepts such a
+ * message, as it accepts messages on its topics.
  */
 function routeToQueue(state: State, name: string): Route | RoutingRejection {
   const queue = state.queues.get(name)

@@ -18,7 +18,10 @@ export function denyOwner(state: State, { definition: { topic, queue }, owner }:
   return { code: 'Forbidden', message: missingPermission(owner, 'publish', topic) }
 }
 
-/** Returns a route with at least one queue or stream, or why a run would be skipped. */
+/**
+ * Returns the route of the schedule's message, with at least one queue or stream. Returns a rejection if the message is
+ * forbidden or unroutable, in which case the schedule skips its run.
+ */
 export function routeOfSchedule(state: State, schedule: Sender): Route | RoutingRejection {
   const destination = destinationOf(schedule.definition)
   const routed = denyOwner(state, schedule) ?? route(state, destination)

@@ -4,7 +4,7 @@ import { noSuchStreamText } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State } from '../state/state.ts'
 
-/** Adds the streams that are bound to one of the topics. */
+/** Returns a copy of the route that also has the streams which are bound to one of the topics. */
 export function withBoundStreams({ streamBindings }: State, route: Route, topics: readonly string[]): Route {
   const visits = streamBindings.visits
   const bound = topics.flatMap((topic) => [...streamBindings.match(topic)])
@@ -28,7 +28,7 @@ export function onlyFromStream(group: string): Rejection {
 /** The queues and streams that store a message. */
 export type Recipients = Pick<Route, 'queues' | 'streams'>
 
-/** The number of queues and streams. */
+/** Returns how many queues and streams store a message on this route. */
 export function countOf({ queues, streams }: Recipients): number {
   return queues.length + (streams?.length ?? 0)
 }

@@ -53,8 +53,9 @@ function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
 }
 
 /**
- * Answers a repeated ReceiveMessage with the deliveries of the first one, and restarts their visibility timeout. The
- * frames carry a new consumer number, since the frames of the first answer may still be on their way.
+ * Answers a retried ReceiveMessage (same request id) with the deliveries of the first attempt, and restarts their
+ * visibility timeout. They are sent under a new consumer id, so that the client cannot confuse them with frames of the
+ * first answer that are still on their way.
  */
 function repeatReceive(context: ApplyContext, session: Session, previous: Consumer, ms: number): CommandResult {
   const { size: count } = previous.open

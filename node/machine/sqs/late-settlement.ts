@@ -31,7 +31,7 @@ const outcomes = {
   extend: SettleOutcome.extended,
 } as const
 
-/** Applies the settlement to a delivery that an SQS receive still holds. */
+/** Applies an SQS settlement, such as a delete or a change of visibility, to a delivery that is still in flight. */
 export function settleOpen(
   context: ApplyContext,
   receive: Consumer,
@@ -75,8 +75,8 @@ export function settleLate(
 }
 
 /**
- * Before the rule `settlesLate`, a late DeleteMessage worked only with the receipt of the latest attempt, and only
- * while the message was not in flight.
+ * Applies a settlement whose delivery has ended, in machine versions without the rule `settlesLate`. There only a
+ * DeleteMessage works, with the receipt of the latest attempt and while the message is not in flight.
  */
 function deleteMessageByLatestReceipt(
   state: State,
@@ -122,8 +122,8 @@ function settleDeadLetter(
 }
 
 /**
- * Finds the dead letter whose `copyId` in the queue `source` was `id`. Searches the dead-letter queue, and the queues
- * to which a redrive or a move may have brought the message.
+ * Finds the dead letter that a message of the queue `source` has become. `id` is the id (`copyId`) that the message had
+ * there. Searches the dead-letter queue, and the queues to which a redrive or a move may have brought it.
  */
 function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue; found: Located } | undefined {
   const targets = Array.from(state.redrives.values(), ({ to }) => to)
@@ -184,7 +184,10 @@ function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Co
   return receive
 }
 
-/** Looks up the SQS receive that holds the message with this id, and returns its delivery that passes `isWanted`. */
+/**
+ * Finds a message that is in flight in an SQS receive of the queue, by its `copyId`. That id leads only to the receive,
+ * so `isWanted` picks the message among the receive's deliveries.
+ */
 function inSqsReceive(
   { sqsReceives }: Queue,
   id: string,

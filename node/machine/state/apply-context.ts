@@ -33,8 +33,8 @@ export type EntryWork = Readonly<
 export type DueOf<T extends Due['type']> = Due & { readonly type: T }
 
 /**
- * The handler for each kind of timer, which returns the amount of work that it did. A handler that can continue later
- * stops after `most` units of work.
+ * The function that handles each kind of timer. It returns the units of work that it did, which count against the
+ * entry's budget. A handler that can continue in a later entry stops after `most` units.
  */
 export type TimerRules = { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T>, most: number) => number }
 
@@ -48,9 +48,15 @@ interface Receipt {
 export class ApplyContext {
   readonly state: State
   readonly index: number
-  /** The number of the frame in the entry. -1 during the deferred work and timers before the first frame. */
+  /**
+   * The number, within the entry, of the frame that is being applied. -1 during the deferred work and timers that run
+   * before the first frame.
+   */
   frame = -1
-  /** Number of messages that were enqueued other than by a publish. */
+  /**
+   * How many messages this entry has enqueued other than by a publish, such as dead letters. It numbers their order
+   * keys.
+   */
   #enqueued = 0
   /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
   lastRecord: DeadLetterRecord | undefined
@@ -59,14 +65,17 @@ export class ApplyContext {
   afterOutcome: readonly Effect[] | undefined
   /** How many messages this entry has dead-lettered, by reason. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
-  /** Remaining budget for deferred work and timers. May go below 0 by one unit. */
+  /** The entry's remaining work budget for deferred work and timers. The last step may overdraw it. */
   work = WORK_PER_ENTRY_MAX
-  /** Remaining routing budget for publishes. May go below 0 by one range. */
+  /** The entry's remaining work budget for routing publishes. The last range of messages may overdraw it. */
   routing = ROUTING_PER_ENTRY_MAX
   /** Remaining routing budget for republished dead letters. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
   readonly #walkedBefore: number
-  /** Rows of unacked deliveries that settle frames have scanned. Each frame has its own limit. */
+  /**
+   * How many unacked deliveries the entry's settle frames have scanned. This only measures the work, since the limit
+   * applies to each frame separately.
+   */
   settled = 0
   /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
@@ -79,17 +88,24 @@ export class ApplyContext {
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly overLimit = new Set<Queue>()
-  /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
+  /**
+   * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are
+   * none.
+   */
   zeroTtlQueues: Set<Queue> | undefined
-  /** Publishes of this frame that full queues have rejected, and that become dead letters at its end. Mostly undefined. */
+  /**
+   * The messages of the current frame that full queues have rejected, and that become dead letters at the end of the
+   * frame. Undefined if there are none.
+   */
   refused: { readonly queue: Queue; readonly range: MessageRange }[] | undefined
   /**
-   * The last outcome that reports stream offsets, and the number of its first message in the frame (apply/receipts.ts).
+   * The last outcome that tells a publisher the stream offsets of its appended messages. It is kept so that one outcome
+   * can also cover the next messages of the frame (apply/receipts.ts).
    */
   receipt: Receipt | undefined
   /**
-   * How many more ids this entry can generate, for timers and for frames that create several objects. An entry has one
-   * id for each frame that it could hold, so an entry with fewer frames has spare ids.
+   * How many more object ids this entry can generate, for timers and for frames that create several objects. Ids are
+   * derived from the entry's index and a frame number, so the frame numbers that the entry does not use are spare.
    */
   spareIds = 0
   #extraIds = 0
@@ -109,7 +125,7 @@ export class ApplyContext {
     this.#walkedBefore = state.walked
   }
 
-  /** Remaining budget for commands. May go below 0 by one command. */
+  /** The entry's remaining work budget for clients' commands. The last command may overdraw it. */
   get commandWork(): number {
     return COMMAND_WORK_PER_ENTRY_MAX - (this.state.walked - this.#walkedBefore)
   }
@@ -175,14 +191,20 @@ export class ApplyContext {
     this.#extraIds++
   }
 
-  /** Returns the id for an object that a timer creates, or for one of several in a frame. There must be a spare id. */
+  /**
+   * Returns a new id for an object that a timer creates, or for one of several that a frame creates. The caller must
+   * have checked that the entry has an id left (`spareIds`).
+   */
   takeSpareId(): number {
     const id = generateId(this.index, Math.max(0, this.frame) + this.#extraIds)
     this.nextId()
     return id
   }
 
-  /** Records that the partition has grown while sealing was disabled (`State.maySeal`), so that it is checked later. */
+  /**
+   * Records that the partition has grown while sealing was disabled (`State.maySeal`), so that its tail is sealed later
+   * if it has become large enough.
+   */
   markUnsealed(stream: Stream, partition: number): void {
     this.#unsealed ??= new Map()
     this.#unsealed.set(stream, (this.#unsealed.get(stream) ?? new Set<number>()).add(partition))

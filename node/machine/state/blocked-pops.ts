@@ -1,5 +1,6 @@
 /**
- * The blocked pops, such as BLPOP, that wait for a message. A session has at most one, and its lists need not exist.
+ * The Redis clients that are blocked in a pop, such as BLPOP, until one of their lists has a message. A session has at
+ * most one blocked pop, and the lists that it names need not exist.
  */
 import type { Timer } from '../base/timers.ts'
 
@@ -14,7 +15,7 @@ export class BlockedPops<Due> {
   readonly #counts = new Map<string, number>()
   #names = 0
 
-  /** The total number of names that the pops wait for. */
+  /** The number of list names that the blocked pops wait on, summed over all pops. */
   get names(): number {
     return this.#names
   }

@@ -8,19 +8,25 @@ import type { Heap } from '../base/heap.ts'
 import { sqsReceivesOf } from './sqs-receives.ts'
 import type { Consumer, Queue } from './state.ts'
 
-/** Returns the consumer that is served next, from the ring with the highest priority. */
+/**
+ * Returns the queue's consumer that gets the next message: the one whose turn it is among the consumers with credit and
+ * the highest priority.
+ */
 export function nextInRing({ ring, otherRings }: Queue): Consumer | undefined {
   const other = otherRings?.[0]
   return other !== undefined && (ring === undefined || other.priority > 0) ? other : ring
 }
 
-/** Returns the first consumer of each ring, highest priority first. */
+/** Returns the consumer whose turn it is in each of the queue's round-robin rings, highest priority first. */
 export function ringsOf({ ring, otherRings = [] }: Queue): readonly Consumer[] {
   if (ring === undefined) return otherRings
   return otherRings.length === 0 ? [ring] : [...otherRings, ring].sort((a, b) => b.priority - a.priority)
 }
 
-/** Iterates over the consumers of all rings, in order. The rings must not change meanwhile. */
+/**
+ * Iterates over the queue's consumers that have credit, by falling priority and then in round-robin order. No consumer
+ * may join or leave a ring meanwhile.
+ */
 export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
   for (const first of ringsOf(queue)) {
     yield first
@@ -29,15 +35,18 @@ export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
 }
 
 /**
- * Returns the index that lists this SQS receive while it waits in its ring. Dispatch uses these indexes to find a
- * receive for messages that other consumers cannot get. Undefined if the receive needs no index.
+ * Returns the heap of the queue's waiting SQS receives in which this receive belongs, or undefined if it belongs in
+ * none. Dispatch uses these heaps to find a receive for messages of busy keys, which other consumers cannot get.
  */
 export function waitingReceivesOf({ queue, batchesKeys, retriesKeys }: Consumer): Heap<Consumer> | undefined {
   if (!batchesKeys) return sqsReceivesOf(queue).unordered
   return retriesKeys ? sqsReceivesOf(queue).retrying : undefined
 }
 
-/** Appends a consumer, which must not be in a ring, to the ring of its priority. */
+/**
+ * Adds a consumer that has gained credit to the end of its queue's round-robin ring for its priority. It must not be in
+ * a ring yet.
+ */
 export function joinRing(consumer: Consumer): void {
   const { queue, priority } = consumer
   if (consumer.isSqsReceive) waitingReceivesOf(consumer)?.put(consumer)
@@ -55,7 +64,7 @@ export function joinRing(consumer: Consumer): void {
   }
 }
 
-/** Removes the consumer from its ring, if it is in one. */
+/** Removes the consumer from its queue's round robin, if it takes part in it. */
 export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
@@ -67,7 +76,10 @@ export function leaveRing(consumer: Consumer): void {
   consumer.previous = undefined
 }
 
-/** Advances the consumer's ring to the next consumer. Has no effect if the consumer has left the ring. */
+/**
+ * Passes the turn in the round robin from this consumer to the next one of the same priority. Has no effect if the
+ * consumer has left the round robin.
+ */
 export function advanceRing({ queue, priority, next }: Consumer): void {
   if (next !== undefined) setRing(queue, priority, next)
 }
@@ -93,7 +105,10 @@ function indexOf(rings: readonly Consumer[], priority: number): number {
   return low
 }
 
-/** Sets the first consumer of the ring with this priority. Undefined: the ring is empty. */
+/**
+ * Gives `consumer` the next turn among the queue's consumers with this priority. Undefined means that none of them has
+ * credit.
+ */
 function setRing(queue: Queue, priority: number, consumer: Consumer | undefined): void {
   if (priority === 0) {
     queue.ring = consumer

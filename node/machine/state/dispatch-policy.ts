@@ -60,7 +60,10 @@ export function countDelivered(state: State, queue: Queue, count: number): void 
   queue.limiter.use(count, rate, state.timeMs)
 }
 
-/** Updates the due rate limiters of the queue and of at most `most` keys. Returns the work done. */
+/**
+ * Updates those rate limiters of the queue and of its keys whose check time has come, so that throttled messages can be
+ * delivered again. Handles at most `most` keys, and returns the units of work done.
+ */
 export function checkLimiters(state: State, queue: Queue, most: number): number {
   const { policy, limiter, backlog } = queue
   const { timeMs } = state

@@ -19,8 +19,8 @@ import type { Tail } from '../stream/tail.ts'
 import type { JobResult } from './results.ts'
 
 /**
- * These ranges of a stream have been sealed and have left the state. Every node must append them to the segment file.
- * They fill the pages that `segment` has beyond those of `before`.
+ * The effect of a seal: `ranges` have left a partition's tail, and every node must append them to the segment file.
+ * `before` and `segment` describe that segment before and after the seal.
  */
 export interface Seal {
   readonly type: 'seal'
@@ -50,14 +50,20 @@ export type Effect =
    * nothing to return, the outcome has no `result`.
    */
   | { readonly type: 'outcome'; readonly to: Attachment; readonly outcome: OutcomeNotice }
-  /** The results of a Redis pipeline. This effect precedes the `confirm` of the frame, and is never sent again. */
+  /**
+   * The results of a Redis pipeline, for the client that sent it. This effect precedes the `confirm` of the frame. The
+   * state does not store the results, so they cannot be sent again.
+   */
   | { readonly type: 'pipelineResult'; readonly to: Attachment; readonly result: PipelineResult }
   /**
    * For the metrics: how many messages of the Redis pipeline that begins with `sequence` were accepted and refused.
    * This effect precedes the `confirm` of the frame.
    */
   | ({ readonly type: 'pipelineCounts'; readonly to: Attachment; readonly sequence: number } & MessageCounts)
-  /** A frame was not applied, since frames before it are missing. The gateway sends again from `expected` on. */
+  /**
+   * A session's frame was not applied, since frames before it are missing. The session's node must resend its frames
+   * from the sequence number `expected` on.
+   */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
   | { readonly type: 'staleFrame'; readonly session: number; readonly epoch: number }
@@ -74,7 +80,8 @@ export type Effect =
       readonly heldMs?: number
     }
   /**
-   * Messages for a consumer. Row i is delivery `firstDelivery` + i, of the message at (`indexes[i]`, `positions[i]`).
+   * Delivers messages to a consumer. The arrays are parallel: element i is the delivery with the number `firstDelivery`
+   * + i, whose message is in the log entry `indexes[i]` at `positions[i]`.
    */
   | {
       readonly type: 'deliver'
@@ -84,9 +91,11 @@ export type Effect =
       readonly indexes: readonly number[]
       readonly positions: readonly number[]
       readonly attempts: readonly number[]
-      /** The dead-letter records of each row. Sparse: messages that were never dead-lettered have none. */
+      /**
+       * For each delivery, the dead-letter records of its message. Messages that were never dead-lettered leave holes.
+       */
       readonly deaths?: readonly (readonly DeadLetterRecord[] | undefined)[]
-      /** True for rows whose messages came from another queue. There are holes for the others. */
+      /** For each delivery, true if its message came from another queue. The other deliveries leave holes. */
       readonly transferred?: readonly (true | undefined)[]
       /**
        * The fencing token, which increases with each new active consumer. Undefined unless the queue has
@@ -111,7 +120,7 @@ export type Effect =
   | { readonly type: 'removed'; readonly to: Attachment; readonly consumer: number; readonly delivery: number }
   /** The machine ended a consumer, because its queue was deleted. */
   | { readonly type: 'cancelled'; readonly to: Attachment; readonly consumer: number; readonly reason: string }
-  /** The answer to `openSession` and `attach`. */
+  /** The session is now attached to the node, in answer to the node's command `openSession` or `attach`. */
   | {
       readonly type: 'attached'
       readonly to: Attachment
@@ -141,7 +150,7 @@ export type Effect =
       readonly code: 'SessionLost' | 'Precondition' | 'LimitExceeded' | 'Validation'
       readonly message: string
     }
-  /** The attachment has ended. If its socket is still open, the socket can no longer be used. */
+  /** The session is no longer attached to the node in `to`. That node must stop using the client's socket. */
   | {
       readonly type: 'detached'
       readonly to: Attachment
@@ -151,8 +160,8 @@ export type Effect =
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
   /**
-   * The stream group whose queue has this id may need a backfill, or the leader's last backfill was applied. If the id
-   * is that of a stream, dead letters may be waiting to be copied into it.
+   * Wakes the leader's backfiller. If `queue` is the id of a stream group's queue, the group may need a backfill, or
+   * its last backfill was applied. If it is the id of a stream, dead letters may be waiting to be copied into it.
    */
   | { readonly type: 'backfillDue'; readonly queue: number }
   /**
@@ -167,13 +176,14 @@ export type Effect =
       readonly omitted?: Omission
       readonly evicted: number
       /**
-       * The result, for callers that wait for it. The same entry may evict it from the state. Since machine version 6.
+       * The job's result, for clients that wait for it. The effect carries it because the same entry may already evict
+       * it from the state. Since machine version 6.
        */
       readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value'>
     }
   /** The members or the phase of the Kafka group have changed, so its waiting members may have an answer. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }
-  /** A schedule was set or has run, so the leader may have something to propose. */
+  /** A schedule was set or has run, so the leader must check whether to propose its next due time or its next run. */
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */
   | { readonly type: 'userChanged'; readonly user: string }
@@ -189,8 +199,8 @@ export type Effect =
       readonly detail?: string
       readonly code?: string
       /**
-       * Set if clients can cause very many audit lines of this kind. It names the limit that the node applies to such
-       * lines (node/gateway/session-audit.ts).
+       * Set if clients can cause very many audit lines of this kind. It selects the rate limit that the node applies to
+       * such lines (node/gateway/session-audit.ts).
        */
       readonly limit?: 'routine' | 'frequent' | 'rejection'
     }

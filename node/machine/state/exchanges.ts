@@ -23,7 +23,10 @@ interface Named {
   readonly name: string
 }
 
-/** The most exchanges and bindings that `mayReachHeaders` visits. */
+/**
+ * The search for a reachable exchange that reads headers gives up after this many exchanges and bindings, and then
+ * assumes that there is one.
+ */
 const SEARCH_VISITS_MAX = 10_000
 
 /**
@@ -69,12 +72,12 @@ export class Exchange<Q extends Named> {
   readonly delayed: boolean
   readonly deduplicates: boolean
   /**
-   * The opaque settings of an adapter, and how many bytes they count toward `limits.protocolBytesMax`. Only
-   * `Exchanges.setProtocol` changes them.
+   * Settings that an adapter stores with the exchange and that the machine does not interpret, and how many bytes they
+   * count toward `limits.protocolBytesMax`. Only `Exchanges.setProtocol` changes them.
    */
   protocol: ProtocolSettings | undefined = undefined
   protocolBytes = 0
-  /** The exchange exists for as long as its virtual host does. */
+  /** True for a predefined exchange such as `amq.topic`, which exists for as long as its virtual host does. */
   readonly isBuiltIn: boolean
   /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
@@ -120,8 +123,8 @@ export class Exchange<Q extends Named> {
   }
 
   /**
-   * Whether a binding with this key is a subscription that an adapter has made. The form of the key decides, since
-   * stored bindings and exported definitions have no other mark.
+   * Whether a binding with this key is a subscription that an adapter has made, such as an SNS subscription. Its key is
+   * a hexadecimal id of fixed length, and stored bindings and exported definitions have no other mark.
    */
   isSubscriptionKey(key: string): boolean {
     const isOfAdapter = this.protocol !== undefined && this.kind === 'direct' && !this.autoDelete
@@ -194,14 +197,14 @@ export class Exchanges<Q extends Named> {
   readonly virtualHosts = new Set<string>()
   /** The exchanges that are not built in, in no particular order. */
   readonly declared = new Set<Exchange<Q>>()
-  /** The number of exchanges that hash each header. */
+  /** For each header name, the number of consistent-hash exchanges that route by that header. */
   readonly hashedHeaders = new Tally()
-  /** The sum of `protocolBytes` of all exchanges. */
+  /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
   readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
-  /** The targets of the suspended bindings, by name. */
+  /** The placeholders for queues that bindings lead to but that do not exist at present, by queue name. */
   readonly #absentQueues = new Map<string, AbsentQueue>()
   #bindings = 0
   /**
@@ -240,7 +243,9 @@ export class Exchanges<Q extends Named> {
     return this.#bindings
   }
 
-  /** Whether a message may reach an exchange that reads headers, now or after the next binding. */
+  /**
+   * Whether any exchange that reads headers is in use: it was declared by a client, or is built in and has a binding.
+   */
   get useHeaders(): boolean {
     return this.#headersUses > 0
   }
@@ -278,7 +283,9 @@ export class Exchanges<Q extends Named> {
     this.#count(exchange, 1)
   }
 
-  /** Replaces an exchange that has no bindings yet, and keeps its position. */
+  /**
+   * Replaces the exchange of the same name, which must have no bindings yet. It keeps its place in the creation order.
+   */
   replace(exchange: Exchange<Q>): void {
     this.#count(this.get(exchange.name)!, -1)
     this.add(exchange)
@@ -301,8 +308,8 @@ export class Exchanges<Q extends Named> {
   }
 
   /**
-   * Returns the stand-in target of the suspended bindings to the queue with this name. The table stores a stand-in only
-   * while bindings lead to it.
+   * Returns the placeholder that bindings lead to while the queue with this name does not exist. A new placeholder is
+   * stored only once a binding leads to it.
    */
   absentQueue(name: string): AbsentQueue {
     return this.#absentQueues.get(name) ?? new AbsentQueue(name)

@@ -8,7 +8,10 @@
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { matchModes } from '../../../wire/model/exchange.ts'
 
-/** A value that is compared by `===`. A value that JSON cannot represent is an array with one string. */
+/**
+ * The value of a header or a binding argument, in a form that is cheap to compare. A value that JSON cannot represent
+ * is an array with one string, and a value that is too long to compare is an empty array.
+ */
 type HeaderValue = null | boolean | number | string | readonly string[]
 
 /** The headers of one message. Their text is parsed only when an exchange needs the values. */

@@ -15,7 +15,7 @@ import type { ApplyContext } from './apply-context.ts'
 import type { Attachment } from './effect.ts'
 import type { Session, State } from './state.ts'
 
-/** The reason why something was rejected. It is the same on every replica, like everything that is applied. */
+/** Why the machine has rejected a client's message or command. Every replica computes the same code and text. */
 export interface Rejection {
   readonly code: ErrorCode
   readonly message: string
@@ -48,7 +48,10 @@ export function canRetainOutcome(state: State, session: Session, count = 1): boo
   return size === 0 || size + count <= (isFull ? OUTCOMES_RESERVED : limits.outcomesPerSessionMax)
 }
 
-/** Retains the outcome of the sequence that was just applied, and sends it to the client. */
+/**
+ * Sends the outcome of the message or command that was just applied to the client, and stores it in the session until
+ * the client acknowledges it, so that it can be sent again after a reconnect.
+ */
 export function retainOutcome(context: ApplyContext, session: Session, to: Attachment, outcome: OutcomeNotice): void {
   session.outcomes.set(outcome.sequence, outcome)
   context.state.outcomes++
@@ -60,16 +63,16 @@ export function sendOutcome(context: ApplyContext, to: Attachment, outcome: Outc
 }
 
 /**
- * Rejects a frame that cannot be read. The frame has no effect, so its sequence is still free. The client gets sequence
- * 0 if the frame has no valid one.
+ * Rejects a malformed frame. The frame has no effect, and does not use up its sequence number. The rejection names that
+ * number, or 0 if the number is invalid too.
  */
 export function rejectFrame(context: ApplyContext, to: Attachment, sequence: number, message: string): void {
   sendOutcome(context, to, { sequence: isSequence(sequence) ? sequence : 0, code: 'Protocol', message })
 }
 
 /**
- * The rejection for a transaction of which some sequences were applied before. A client that sends such a frame has
- * changed its transaction.
+ * The rejection for a transaction frame whose first sequence numbers were already applied. A transaction is applied as
+ * a whole, so this happens only if the client has resent it with different contents.
  */
 export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 

@@ -9,11 +9,12 @@ import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import { TopicTrie } from './topic-trie.ts'
 
 export interface Override {
-  /** Matches the names of queues. */
+  /** The name of the queue that the override applies to, or a pattern of names with `*` and `#`. */
   readonly pattern: string
   readonly settings: ChangeableSettings
   /**
-   * True: `deadLetter` does not apply to exclusive queues, since the operator who set it may not read their messages.
+   * If true, the override's `deadLetter` does not apply to exclusive queues. The operator who set it has no permission
+   * to read their messages, and could otherwise read them as dead letters.
    */
   readonly sparesExclusive: boolean
 }

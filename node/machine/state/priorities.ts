@@ -10,7 +10,10 @@ import type { Queue, State } from './state.ts'
 /** The highest priority level that a message can have. */
 export const PRIORITY_LEVEL_MAX = defaults.priority + limits.priorityMax
 
-/** The metadata of a message that is published into a queue with this `maxPriority`. */
+/**
+ * Returns the metadata that orders a published message in a queue with this `maxPriority`: its key and its priority
+ * level.
+ */
 export function orderedIn(
   state: State,
   maxPriority: number | undefined,
@@ -40,8 +43,8 @@ function levelIn(maxPriority: number | undefined, priority: number | undefined):
 }
 
 /**
- * Returns the priority if it must be stored because the level does not imply it: the priority is above `maxPriority`,
- * or maps to the default level. Otherwise returns undefined.
+ * Returns the published priority if it must be stored with the message, because it cannot be recovered from the
+ * message's priority level: it is above `maxPriority`, or maps to the default level. Otherwise returns undefined.
  */
 function unimpliedPriority(
   state: State,

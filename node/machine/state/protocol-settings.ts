@@ -1,4 +1,7 @@
-/** The opaque settings of adapters: their shared limit, and conditional changes. */
+/**
+ * Checks for the settings that adapters store with queues and exchanges, such as SQS's tags and policies, and that the
+ * machine does not interpret: their cluster-wide size limit, and compare-and-set updates.
+ */
 import { limits } from '../../../wire/limits.ts'
 import { type ProtocolSettings, protocolBytesOf } from '../../../wire/model/queue-settings.ts'
 import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
@@ -19,7 +22,10 @@ export function countProtocolWork(state: State, settings: ProtocolSettings | und
   state.walked += Math.floor(countedBytesOf(settings) / PROTOCOL_BYTES_PER_WORK)
 }
 
-/** Returns a rejection if replacing the `previous` settings would exceed `limits.protocolBytesMax`. */
+/**
+ * Returns a rejection if replacing an adapter's `previous` settings with `settings` would take the total size of all
+ * such settings in the cluster above `limits.protocolBytesMax`.
+ */
 export function protocolExcess(
   state: State,
   previous: ProtocolSettings | undefined,

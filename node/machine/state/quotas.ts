@@ -6,7 +6,7 @@ import { exceededQuota, QUOTAS, type Quota, type QuotaUsage } from '../../../wir
 import type { Rejection } from './outcomes.ts'
 import type { State, Stream } from './state.ts'
 
-/** The quotas for the share of the cluster's limits that a user's streams reserve. */
+/** The quotas that count what a user's streams reserve when they are declared, rather than what they use. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
 
 type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
@@ -30,7 +30,8 @@ function reservationOf({ maxKeys, maxBytes, partitions }: Stream): Reservation {
 }
 
 /**
- * Sums what the user's streams reserve. The scan is bounded, since there are at most `limits.partitionsMax` streams.
+ * Sums the keys, store bytes or partitions (as `quota` says) that the user's streams reserve. The scan is bounded,
+ * since there are at most `limits.partitionsMax` streams.
  */
 function reservedBy({ streams }: State, user: string, quota: keyof Reservation): number {
   let sum = 0
@@ -38,7 +39,10 @@ function reservedBy({ streams }: State, user: string, quota: keyof Reservation):
   return sum
 }
 
-/** Returns a rejection if `count` more would exceed the user's quota. */
+/**
+ * Returns a rejection if `count` more of the resource that `quota` names, such as queues, would exceed the user's
+ * quota.
+ */
 export function quotaRejection(
   state: State,
   user: string,
@@ -51,9 +55,9 @@ export function quotaRejection(
 }
 
 /**
- * Returns a rejection if a quota forbids the user to create a stream with the reservation `wanted`, or to raise the
- * reservation of the stream `known` to it. A stream counts against the quotas of its creator. If another user raises
- * the reservation, all of it must fit that user's quotas too, since the creator may have none.
+ * Returns a rejection if a quota forbids the user to create a stream that reserves the keys, bytes and partitions in
+ * `wanted`, or to enlarge the existing stream `known` to them. A stream counts against the quotas of its creator. If
+ * another user enlarges it, all of it must fit that user's quotas too, since the creator may have none.
  */
 export function reservationRejection(
   state: State,

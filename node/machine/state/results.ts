@@ -1,6 +1,7 @@
 /**
- * The results of jobs, and the reports on the jobs that are running. The values stay in the settle frames of the log,
- * and these rows refer to them. delivery/results.ts has the rules.
+ * The results of jobs, and the progress of running jobs. A job is a message in a queue with the setting `results`. The
+ * values stay in the settle frames of the log, and the state has only references to them. delivery/results.ts has the
+ * rules.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { FinalState, Omission } from '../../../wire/model/job.ts'
@@ -24,7 +25,7 @@ export interface LogPosition {
  */
 export type ReportedValue = (LogPosition & { readonly bytes: number }) | Omission
 
-/** What a consumer has reported on an unacked delivery. */
+/** The progress, return value and error that a consumer has reported so far for a job that it has not settled yet. */
 export interface RunningJob extends JobId {
   readonly progress: ReportedValue | undefined
   /** The return value that the consumer has reported. It becomes the job's result if the delivery is acknowledged. */
@@ -42,8 +43,8 @@ export interface JobResult extends JobId {
   /** The return value or the error. */
   readonly value: ReportedValue | undefined
   /**
-   * The position of the job's message in the log, since the message may come back to the queue. Undefined if the job
-   * has completed.
+   * The log position of a failed job's message, by which the result is found if the message returns to the queue.
+   * Undefined if the job has completed successfully.
    */
   readonly message: LogPosition | undefined
 }
@@ -74,12 +75,12 @@ export class QueueResults<Queue, Due> {
   readonly timer: Timer<Due>
   /** The bytes that this queue's results count toward `limits.resultsBytesMax`. */
   bytes = 0
-  /** Position in the heap of `Results`. */
+  /** This queue's array index in the heap that orders all queues by the size of their results, or -1. */
   slot = -1
   readonly #byId = new Map<string, Link>()
   readonly #failures = new Map<string, JobResult>()
-  // The ends of a linked list of the results. The order of `#byId` would do, but a Map is slow to find its first entry
-  // after many deletions.
+  // The ends of a linked list of the results, by age. The Map `#byId` has the same order, but a Map is slow to find its
+  // first entry after many deletions.
   #oldest: Link | undefined
   #newest: Link | undefined
 

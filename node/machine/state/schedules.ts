@@ -7,7 +7,7 @@ import { queueDestination } from '../../../wire/model/destination.ts'
 import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
 import { Tally } from '../base/tally.ts'
 
-/** A definition with its defaults filled in, without the owner and without absent fields. */
+/** A schedule's definition as the state stores it: with defaults filled in, and without the owner and absent fields. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
 
 /**
@@ -15,7 +15,10 @@ export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly mi
  * checkpoints and the leader may keep a reference to it.
  */
 export interface Schedule {
-  /** The generated id of the schedule. In the ids of the schedule's messages, it replaces the id of a session. */
+  /**
+   * The generated id of the schedule. A message id consists of a session id and a sequence number, and the schedule's
+   * messages use this id in place of a session id.
+   */
   readonly id: number
   /**
    * Identifies this version of the schedule, so that a run proposed for an older version is ignored. It is the
@@ -25,11 +28,11 @@ export interface Schedule {
   readonly definition: StoredDefinition
   /** The user with whose permissions the messages are published. Empty: they may go anywhere. */
   readonly owner: string
-  /** False until the leader has computed the first due time of the rule. */
+  /** False until the leader has computed the first due time from the schedule's cron expression or interval. */
   readonly isPlanned: boolean
   /**
-   * The next due time by the wall clock, or infinity. While `isPlanned` is false, it is the time at which the rule was
-   * set.
+   * The schedule's next due time by the wall clock, or infinity if it has none. Until the leader has computed the first
+   * due time (`isPlanned`), it is the time at which the schedule's timing was set.
    */
   readonly dueMs: number
   /**
@@ -37,11 +40,11 @@ export interface Schedule {
    */
   readonly fromMs: number
   /**
-   * The latest due time for which this rule has run, or 0. `dueMs` never goes back to this time, even if the clock
-   * does.
+   * The latest due time for which the schedule has run with its current timing, or 0. The next due time stays above it
+   * even if the clock is set back, so that no run is repeated.
    */
   readonly firedMs: number
-  /** The number of runs so far, which is the sequence of the last message. */
+  /** How often the schedule has run. It is also the sequence number in the id of the schedule's last message. */
   readonly runs: number
   /** The number of runs whose message reached no queue. */
   readonly skipped: number
@@ -86,7 +89,7 @@ export class Schedules {
     return this.#countsByOwner.of(owner)
   }
 
-  /** Adds the row, or replaces the one with its id and name. */
+  /** Adds the schedule, or replaces the stored one that has the same id and name. */
   set(schedule: Schedule): void {
     const previous = this.#byId.get(schedule.id)
     if (previous !== undefined) this.#count(previous, -1)
@@ -107,7 +110,7 @@ export class Schedules {
   }
 }
 
-/** The size of the schedule's message, or 0. */
+/** The size of the schedule's message in bytes, or 0 if `schedule` is undefined. */
 export function bytesOf(schedule: Pick<Schedule, 'definition'> | undefined): number {
   return schedule === undefined ? 0 : base64Bytes(schedule.definition.message)
 }

@@ -7,7 +7,10 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type MessageMetadata, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
-/** Adds messages that were stored without their sizes to the sums. The sums of a queue that was empty are reset. */
+/**
+ * Adds published messages whose sizes are not stored to each queue's total size and count of such messages, from which
+ * their average size is estimated. The totals of a queue that was empty start again from 0.
+ */
 export function countSizes(
   state: State,
   queues: readonly Queue[],
@@ -20,7 +23,10 @@ export function countSizes(
   for (const queue of queues) addSizes(queue, count, bytes)
 }
 
-/** Adds messages without stored sizes to the queue's sums. Call it after they were enqueued. */
+/**
+ * Adds messages without stored sizes to the totals from which the queue estimates their average size. Call it after
+ * they were enqueued.
+ */
 export function addSizes(queue: Queue, count: number, bytes: number): void {
   const wasEmpty = queue.length === count
   queue.unsizedBytes = (wasEmpty ? 0 : queue.unsizedBytes) + bytes

@@ -6,8 +6,8 @@ import { Heap } from '../base/heap.ts'
 
 export class SqsReceives<Receive extends { readonly id: number }> {
   /**
-   * The receives that hold messages, by the `copyId` of each message. A dead letter is also listed under the id that it
-   * had in its source queue.
+   * The SQS receive that holds each in-flight message, by the message's id in the queue (`copyId`), so that an outdated
+   * receipt can still find it. A dead letter is also listed under the id that it had in its source queue.
    */
   readonly holders = new Map<string, Receive>()
   /**

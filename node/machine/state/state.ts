@@ -1,6 +1,6 @@
 /**
- * The state of one machine: sessions, queues, streams, consumers, listeners, boots, timers and deferred work. It is a function
- * of the applied entries alone, except for the two caches, on which no result depends.
+ * The state of one machine: sessions, queues, streams, consumers, listeners, boots, timers and deferred work. It is a
+ * function of the applied entries alone, except for the two caches, on which no result depends.
  *
  * Maps keyed by generated ids are filled in log order, so they iterate in the order of the ids. Iteration is therefore
  * deterministic, also in a restored state that is filled in that order (trap 31).
@@ -45,7 +45,7 @@ import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
 import { Users } from './users.ts'
 
-/** What a timer is for. apply/timers.ts has a rule for each. */
+/** What a timer is for: its kind, and the object that it belongs to. apply/timers.ts has the handler for each kind. */
 export type Due =
   | { readonly type: 'lease' | 'grace' | 'popTimeout'; readonly session: Session }
   | { readonly type: 'visibility'; readonly consumer: Consumer }
@@ -104,7 +104,7 @@ export const workSubjects = {
   cancelConsumers: 'queue',
   /** Deletes the exclusive queues of a session that has ended. */
   deleteExclusive: 'session',
-  /** Detaches the sessions of a boot that is over. */
+  /** Detaches the sessions from a node that has restarted, or that the leader has declared lost. */
   detachBoot: 'boot',
 } as const
 
@@ -125,7 +125,7 @@ export class BootState {
   readonly bootId: number
   /** Attached sessions. In order of their epochs, because each attachment puts its session at the end. */
   readonly sessions = new Set<Session>()
-  /** The leader lost contact with this boot, and no session was attached to it since. */
+  /** True if the leader has lost contact with this run of the node, and no session has been attached to it since. */
   lost = false
   /**
    * Sessions that were attached to this boot with an epoch below this one count as detached, even before deferred work
@@ -133,11 +133,15 @@ export class BootState {
    */
   voidBelow = 0
   /**
-   * Machine time at which the attachments below `voidBelow` became invalid. Grace periods and leases count from here.
+   * The machine time at which this boot's attachments were last invalidated all at once (`voidBelow`). The grace
+   * periods and leases of their sessions count from this time.
    */
   voidAtMs = 0
 
-  /** The sessions that this boot has opened, by nonce: the latest OPENINGS_REMEMBERED_MAX, in log order. */
+  /**
+   * The ids of the last OPENINGS_REMEMBERED_MAX sessions that this boot has opened, by the nonce of their command, in
+   * log order. With them, a resent `openSession` does not open a second session.
+   */
   readonly openings = new Map<number, number>()
 
   constructor(node: string, bootId: number) {
@@ -161,19 +165,22 @@ export class Session {
   /** The tag of the client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
   protocol = ''
   /**
-   * The session's registered stream readers by their numbers, each with the id of its stream. Undefined for most
-   * sessions.
+   * The readers that the session has registered on streams, by reader number, so that a change of a stream that would
+   * lock them out can be refused. Undefined for most sessions.
    */
   streamReaders: Map<number, { readonly stream: number; readonly name: string }> | undefined
   /** True if the outcome of a message with a `dedupId` tells the client the position of that message in the log. */
   reportsPositions = false
-  /** Last sequence applied. Invariant: increases by one with each message or command. */
+  /** The sequence number of the session's last applied message or command. Each of them increases it by one. */
   lastSequence = 0
   /** The client has seen all outcomes up to this sequence. Invariant: at most `lastSequence`, and never falls. */
   seen = 0
   /** Outcomes above `seen` that are not plain success, in order of sequence; at most limits.outcomesPerSessionMax. */
   readonly outcomes = new Map<number, OutcomeNotice>()
-  /** The highest connection number with which the session was attached. */
+  /**
+   * The number of the client's newest connection that has attached this session. The client numbers its connections, so
+   * a delayed attach from an older one can be refused.
+   */
   connection: number
   /**
    * The session's last attachment, or undefined while it is detached. The attachment's boot may have ended, so use
@@ -216,9 +223,15 @@ export class Channel {
   open = 0
   /** The channel's consumers, in the order of their ids. */
   readonly consumers = new Map<number, Consumer>()
-  /** True while the limit is reached. The channel's consumers are then not in the rings of their queues. */
+  /**
+   * True while the channel's consumers have reached their shared prefetch limit. They are then left out of the round
+   * robin of their queues.
+   */
   isFull = false
-  /** The consumer that got the last message. The consumers after it are served first when there is capacity again. */
+  /**
+   * The id of the channel's consumer that got the last message. When the channel has capacity again, the consumers
+   * after it are served first.
+   */
   last = 0
 
   constructor(session: Session, number: number) {
@@ -226,7 +239,7 @@ export class Channel {
     this.number = number
   }
 
-  /** How many more deliveries may be open. Below 0 if the limit was lowered. */
+  /** How many more unacked deliveries the channel's prefetch limit allows. Below 0 if the limit was lowered. */
   get capacity(): number {
     return this.limit - this.open
   }
@@ -250,8 +263,8 @@ export class Consumer {
   nextDelivery = 1
   readonly open = new UnackedDeliveries()
   /**
-   * Set while a requeue is pending: only these deliveries are still in flight, whatever `open` contains. The queue
-   * dispatches nothing until the requeue is done.
+   * Set while this consumer's unacked deliveries wait to be requeued: the numbers of those that its client still holds,
+   * and that therefore stay in flight. The queue dispatches nothing until the requeue is done.
    */
   held: Ranges | undefined
   /** True if the consumer was cancelled, or its session or queue is gone. */
@@ -266,17 +279,23 @@ export class Consumer {
    * counted against the messages, to detect poison messages.
    */
   hasCrashed = false
-  /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
+  /**
+   * The numbers of the unacked deliveries that the client has asked to keep. They are not requeued when the session is
+   * detached, but only at their deadlines.
+   */
   readonly kept = new Set<number>()
   /** True if the client reports which deliveries a handler has started, and resumes the consumer after a suspension. */
   reportsStarts = false
-  /** The unacked deliveries that were reported as started. */
+  /** The numbers of the unacked deliveries for which the client has reported that a handler has started. */
   readonly started = new Set<number>()
   /** The progress and results that the client has reported, by delivery number. Undefined for most consumers. */
   jobs: Map<number, RunningJob> | undefined
   /** True while the consumer gets no messages, until its client resumes it (delivery/suspension.ts). */
   isSuspended = false
-  /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
+  /**
+   * The neighbours in the circular list from which the queue serves its consumers with credit, round robin. Undefined
+   * while the consumer is not in that list.
+   */
   next: Consumer | undefined
   previous: Consumer | undefined
   /**
@@ -305,9 +324,12 @@ export class Consumer {
    * flight.
    */
   retriesKeys = false
-  /** The id by which an SQS receive can be repeated. Empty if it cannot be repeated. */
+  /**
+   * The id that the client gave an SQS receive, so that a retry with the same id gets the same messages. Empty if the
+   * receive cannot be retried in this way.
+   */
   requestId = ''
-  /** The queue may have no other consumer, except receives. */
+  /** True if this consumer demands the queue for itself: no other consumer is admitted, except receives. */
   isExclusive = false
   /** Consumers with a higher priority get messages first. */
   priority = 0
@@ -332,13 +354,22 @@ export class Consumer {
   }
 }
 
-/** What the core needs to know of a queue or stream that is used as a Redis key. redis/state/key-state.ts has the rest. */
+/**
+ * The part of a queue's or stream's state as a Redis key that rules outside redis/ need. redis/state/key-state.ts has
+ * the rest.
+ */
 export interface RedisKey {
   /** Fires when the key's TTL ends. */
   readonly expiry: Timer<Due>
-  /** Whether the last pop from the queue's front moved its message to another list, from which it may be given back. */
+  /**
+   * Whether the last pop from the queue's front moved its message to another list, as LMOVE does. The client may push
+   * such a message back, so the empty list is kept longer.
+   */
   readonly wasPopAMove: boolean
-  /** The machine time until which the last XADD protects the stream from changes that would lock out Redis. */
+  /**
+   * The machine time until which the stream counts as in use by Redis clients, after their last XADD. Until then, a
+   * change that would make it unusable for Redis is refused.
+   */
   readonly activeUntilMs: number
 }
 
@@ -353,7 +384,10 @@ export class Queue {
   owner: Session | undefined
   /** The user against whose quota the queue counts. Empty: none. */
   creator = ''
-  /** If the queue is used as a Redis list: the end of the list that is the back of the queue. */
+  /**
+   * If the queue is used as a Redis list: which end of the list (left or right) is the back of the queue, where new
+   * messages join.
+   */
   pushedAt: ListEnd | undefined
   asKey: RedisKey | undefined
   /**
@@ -390,13 +424,16 @@ export class Queue {
   sqsReceives: SqsReceives<Consumer> | undefined
   /** The queue's messages that are not in flight. */
   readonly backlog = new Backlog()
-  /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */
+  /** The consumer with credit and priority 0 whose turn in the round robin is next. Only consumer-ring.ts writes it. */
   ring: Consumer | undefined
-  /** The next consumer in the ring of each other priority, the highest priority first. Undefined for most queues. */
+  /**
+   * For each consumer priority other than 0, the consumer with credit whose turn in the round robin is next, highest
+   * priority first. Undefined for most queues.
+   */
   otherRings: Consumer[] | undefined
   /**
-   * The consumer that is reserved for a possible poison message. It is in no ring, and gets nothing until it has
-   * settled all its deliveries.
+   * The consumer that will get the next possible poison message. Such a message is delivered alone, so this consumer is
+   * left out of the round robin until it has settled all its deliveries.
    */
   reserved: Consumer | undefined
   /** With `singleActive`, the only consumer that gets messages. If it has ended, the next consumer succeeds it. */
@@ -405,10 +442,15 @@ export class Queue {
    * The cached settings `perKey`, `rate` and `singleActive`. Undefined for most queues. Only `applyPolicy` writes it.
    */
   policy: DispatchPolicy | undefined
-  /** Enforces the queue's `rate`. Undefined if it has none, or was not used for long enough. */
+  /**
+   * Enforces the queue's setting `rate`. Undefined if there is no such setting, or if no recent delivery still counts
+   * against the rate.
+   */
   limiter: RateLimiter | undefined
   unsettled = 0
-  /** Number of consumers with a pending requeue. */
+  /**
+   * How many of the queue's consumers have unacked deliveries that wait to be requeued. Dispatch pauses until it is 0.
+   */
   returning = 0
   deleted = false
   /** Whether the queue is waiting in `State.dirtyQueues` for its ready messages to be dispatched. */
@@ -418,8 +460,8 @@ export class Queue {
   /** The timer that removes expired messages. It fires no later than the next expiry of a message's TTL. */
   readonly expiry: Timer<Due>
   /**
-   * The machine time since which the queue has had a TTL without a break. Infinity if it has none. Only `applyTtl`
-   * writes this field.
+   * The machine time since which the queue has continuously had a TTL for its messages. Infinity if it has none. Only
+   * `applyTtl` writes this field.
    */
   ttlSinceMs = Number.POSITIVE_INFINITY
   /** The timer that drops the oldest messages while the queue exceeds its length limits. */
@@ -446,7 +488,9 @@ export class Queue {
   unsizedCount = 0
   /** Messages that left this queue as dead letters. */
   deadLettered = 0
-  /** Undefined while the queue has no job results. Only delivery/results.ts writes this field. */
+  /**
+   * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
+   */
   results: QueueResults<Queue, Due> | undefined
 
   /** Number of messages in the queue: ready, delayed, or delivered and not settled. */
@@ -480,8 +524,8 @@ export class Redrive {
   /** True: all ready messages are moved, in their order. False: only dead letters. */
   readonly isMove: boolean
   /**
-   * True: the transfer stops at a full target, and skips the messages of busy keys. It is set if the client can tell
-   * such a stop from success.
+   * If true, the transfer stops when its target queue is full, and skips the messages of busy keys. It is set only for
+   * clients that can tell such an early stop from success.
    */
   readonly mayStop: boolean
   /** True: the transfer waits while messages of the queue are in flight or wait for a retry. */
@@ -506,8 +550,8 @@ export class Redrive {
   /** The most messages to move in all. Infinity: no limit. */
   readonly max: number
   /**
-   * Only messages that were enqueued before this order key are moved. So a message that is dead-lettered again is not
-   * moved again.
+   * The order key (`endIndex`, `endNumber`) at which the transfer ends: only messages that were enqueued before it are
+   * moved. So a redriven message that is dead-lettered again is not moved a second time.
    */
   readonly endIndex: number
   readonly endNumber: number
@@ -547,7 +591,7 @@ export class Redrive {
   }
 }
 
-/** The limits of each partition of a stream. Infinity: none. */
+/** A stream's retention limits, which apply to each partition separately. Infinity means no limit. */
 export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
 
 /**
@@ -593,7 +637,10 @@ export class Stream {
   deadLetterOf = 0
   /** The stream groups that read this stream, in the order of their ids. */
   readonly groups = new Set<StreamGroup>()
-  /** The Redis groups by name, in the order of their creation. The core uses only the names (redis/state/redis.ts). */
+  /**
+   * The stream's Redis consumer groups by name, in the order of their creation. The values have no type here, because
+   * rules outside redis/ use only the names (see redis/state/redis.ts).
+   */
   readonly redisGroups = new Map<string, unknown>()
   asKey: RedisKey | undefined
   kind: StreamKind = 'plain'
@@ -602,7 +649,7 @@ export class Stream {
   keys: KeyOffsets | undefined
   /** The most bytes that a store may have. It is 0 for the other kinds. */
   maxBytes = 0
-  /** The opaque settings of an adapter. */
+  /** The topic configuration that the Kafka adapter stores with the stream. The machine does not interpret it. */
   config = ''
   /** The arguments with which an AMQP client has created the stream. */
   amqp: AmqpDeclaration | undefined
@@ -614,7 +661,10 @@ export class Stream {
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   /** The number of messages in `delays`. */
   delayed = 0
-  /** The totals of the delayed messages with a key, and of those without one. */
+  /**
+   * How many messages, key characters and bytes the stream's delayed messages will add when they become due, separately
+   * for messages with and without a key.
+   */
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
   /** The messages of the first partition if the stream is compacted (the retention 'latest'). Otherwise undefined. */
@@ -690,7 +740,10 @@ export interface Route {
   readonly usesHeaders?: boolean
   /** True if the message passes through `amq.topic` on its way from an exchange. */
   readonly reachesTopics?: boolean
-  /** The exchange that the message is published to, if it has the setting `deduplicates`. */
+  /**
+   * The exchange that the message is published to, if it has the setting `deduplicates`. Dedup ids then apply to the
+   * whole exchange, whatever the routing key.
+   */
   readonly dedupScope?: string
 }
 
@@ -710,9 +763,9 @@ export interface Listener {
 
 /** Counters since the log's first entry; none of them ever falls. */
 export interface Totals {
-  /** Messages accepted, routed or not. */
+  /** The number of published messages that were accepted, whether or not a queue or stream got them. */
   published: number
-  /** Copies put into queues. */
+  /** The number of message copies that publishes have put into queues, one for each queue that a message reached. */
   routedCopies: number
   /** Messages that no queue or stream was bound for. */
   unroutable: number
@@ -727,7 +780,7 @@ export interface Totals {
   expired: number
   /** Deliveries requeued because their consumer ended. */
   returned: number
-  /** Copies deleted with their queue, by a purge, or one by one. */
+  /** The number of message copies that were deleted with their queue, by a purge, or individually. */
   dropped: number
   /**
    * Message copies that entered a queue other than by a publish: dead letters, redriven or moved messages, and those
@@ -739,7 +792,7 @@ export interface Totals {
    * message.
    */
   failed: number
-  /** Messages that left their queue because they had failed too often or were too old. */
+  /** Messages that left their queue because they had failed too often, had expired, or exceeded its length limit. */
   died: number
   /** Dead letters that were redriven. */
   redriven: number
@@ -761,16 +814,17 @@ export function totalNames({ totals, rules }: State): (keyof Totals)[] {
 }
 
 /**
- * The state of the protocols, and the rules of theirs that the rules of queues and streams call. protocols.ts
- * implements it, since the protocols import the core and so the core cannot import them.
+ * The state of Kafka and Redis, and the hooks through which the general rules for queues and streams call their rules.
+ * protocols.ts implements it, because the protocols' folders import the general rules, which therefore cannot import
+ * them.
  */
 export interface Protocols {
-  /** The state of Kafka's producers and groups. It has no type here, since only the folder kafka/ may know that. */
+  /** The state of Kafka's producers and groups. Its type is unknown here, since this file must not import kafka/. */
   readonly kafka: unknown
   readonly redis: unknown
-  /** Runs when a queue or stream has been created. A restore does not call it. */
+  /** Lets the protocols react to a newly created queue or stream. It is not called when a checkpoint is restored. */
   afterCreation(state: State, created: Queue | Stream): void
-  /** Runs when the deletion of a stream has passed all checks. */
+  /** Lets the protocols react to the deletion of a stream, once it is certain and before the stream is removed. */
   beforeDeletion(state: State, stream: Stream): void
 }
 
@@ -780,9 +834,15 @@ export class State {
   /** The rules of the current machine version (base/rules.ts). */
   rules = rulesOf(FIRST_MACHINE_VERSION)
   timeMs = 0
-  /** The wall-clock time that stamps messages. Before machine version 5 it never goes back. */
+  /**
+   * The wall-clock time with which the current entry's messages are stamped. It ignores small backward steps of the
+   * cluster's clock, and before machine version 5 all of them.
+   */
   wallMs = 0
-  /** The wall clock as of the last entry. It may go back. In machine version 3 it equals `wallMs`. */
+  /**
+   * The cluster's wall clock as of the last entry, by which scheduled messages become due. Unlike `wallMs`, it follows
+   * every backward step. In machine version 3 it equals `wallMs`.
+   */
   clockMs = 0
   appliedIndex = 0
   /** Latest boot of each node. */
@@ -791,11 +851,14 @@ export class State {
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
   /**
-   * The session of all SQS receives that hold messages. It is not in `sessions`, and the order of its consumers is
-   * arbitrary.
+   * A pseudo-session that never ends, and that owns all SQS receives that hold messages, so that their deliveries
+   * outlive the clients' sessions. It is not in `sessions`, and the order of its consumers is arbitrary.
    */
   readonly detached = new Session(0, 'detached', 0, 0, 0)
-  /** The SQS receives in `detached` that can be repeated, by queue and request id. */
+  /**
+   * The SQS receives that hold messages and have a request id, by queue and that id. A retried ReceiveMessage finds its
+   * first attempt here.
+   */
   readonly receivesByRequest = new Map<string, Consumer>()
   readonly bindings = new TopicTrie<Queue>()
   /** The streams, in the order of their ids. No stream has the name of a queue. */
@@ -817,12 +880,12 @@ export class State {
   readonly exchanges = new Exchanges<Queue | Stream>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new Timers<Due>()
-  /** Timers that run by `clockMs`. */
+  /** The timers that are due at a wall-clock time (`clockMs`) rather than at a machine time. */
   readonly clockTimers = new Timers<Due>()
   /** Timeouts of waiting receives. Separate from the other timers, because they run at the end of an entry. */
   readonly waits = new Timers<Consumer>()
   readonly work = new Deque<Work>()
-  /** Queues that may have both a message and a consumer with credit. */
+  /** The queues that wait for dispatch, because they may have both a ready message and a consumer with credit. */
   readonly dirtyQueues = new Deque<Queue>()
   readonly totals: Totals = {
     published: 0,
@@ -858,7 +921,7 @@ export class State {
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
-  /** The queues for which an application has declared a name as `deadLetter`, by that name. */
+  /** For each name of a dead-letter queue or stream, the queues that are declared with it as their `deadLetter`. */
   readonly deadLetterSources = new Map<string, Set<Queue>>()
   /** How many bytes the adapters' settings of all queues count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
@@ -867,7 +930,7 @@ export class State {
    * only its increase within an entry matters (`ApplyContext.commandWork`).
    */
   walked = 0
-  /** Cache: topic → queues. Cleared when a binding changes. */
+  /** A cache of the route of each destination. It is cleared when bindings or exchanges change. */
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly listenerCache = new TopicCache<readonly Listener[]>()

@@ -5,7 +5,10 @@ import { SortedMessages } from '../backlog/sorted-messages.ts'
 interface Waiting<Stream> {
   readonly stream: Stream
   readonly messages: SortedMessages
-  /** The dead letters whose last failure was in an SQS receive, by the id of their `source`. */
+  /**
+   * The waiting dead letters whose last failure was in an SQS receive, by the id that they had in their source queue. A
+   * late DeleteMessage finds them here.
+   */
   readonly bySourceId: Map<string, MessageRange>
 }
 
@@ -14,7 +17,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   readonly #lists = new Map<number, Waiting<Stream>>()
   #count = 0
 
-  /** Number of dead letters that wait, over all streams. */
+  /** The number of dead letters that wait to be copied into a stream, over all streams. */
   get count(): number {
     return this.#count
   }
@@ -48,7 +51,10 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     return this.#lists.get(id)?.bySourceId.get(sourceId)
   }
 
-  /** Removes a dead letter that `withSource` has found. */
+  /**
+   * Removes a dead letter that waits for the stream `id`, so that it is never copied there. `range` must come from
+   * `withSource`.
+   */
   withdraw(id: number, range: MessageRange): void {
     this.#lists.get(id)!.messages.find(range, 0)!.remove()
     this.#removed(id, range)

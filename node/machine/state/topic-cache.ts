@@ -8,7 +8,6 @@ export class TopicCache<T> {
   readonly #values = new Map<string, T>()
   #items = 0
 
-  /** Number of topics that are remembered. */
   get size(): number {
     return this.#values.size
   }
@@ -27,7 +26,6 @@ export class TopicCache<T> {
     this.#items += items
   }
 
-  /** Iterates over the cached topics and their values. */
   [Symbol.iterator](): IterableIterator<[topic: string, value: T]> {
     return this.#values.entries()
   }

@@ -17,7 +17,7 @@ interface TrieNode<T> {
   reachedIn: number
 }
 
-/** An empty pattern or topic has no word. Only exchanges allow empty ones. */
+/** Splits a topic or pattern at its dots. The empty string, which only exchanges allow, has no words. */
 function wordsOf(name: string): readonly string[] {
   return name === '' ? [] : name.split('.')
 }
@@ -28,7 +28,10 @@ function trieNode<T>(parent: TrieNode<T> | undefined, word: string): TrieNode<T>
 
 export class TopicTrie<T> {
   readonly #root = trieNode<T>(undefined, '')
-  /** Numbers the steps of all matches, so that no node is reached twice in one step. */
+  /**
+   * A serial number for the topic word that is being matched, unique over all matches. Trie nodes are marked with it,
+   * so that none is visited twice for one word.
+   */
   #step = 0
   #visits = 0
   #size = 0
@@ -39,7 +42,8 @@ export class TopicTrie<T> {
   }
 
   /**
-   * Number of trie nodes that all matches so far have reached. This is the cost of the matches, without their results.
+   * A running count of the trie nodes that matches have visited. Callers take its increase as the routing cost of a
+   * match.
    */
   get visits(): number {
     return this.#visits
@@ -116,7 +120,7 @@ export class TopicTrie<T> {
     return reached
   }
 
-  /** Adds a node, and the `#` node behind it, since `#` can stand for no word at all. */
+  /** Adds a trie node to `reached`, and also its chain of `#` children, since `#` can match zero words. */
   #reach(from: TrieNode<T> | undefined, reached: TrieNode<T>[]): void {
     for (let node = from; node !== undefined && node.reachedIn !== this.#step; node = node.children.get('#')) {
       node.reachedIn = this.#step

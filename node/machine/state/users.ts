@@ -35,9 +35,11 @@ export class StoredUser {
   readonly name: string
   /** The hash of the user's password. Empty if the user has no password. */
   password = ''
-  /** Digests by the names of the tokens. Only `Users` writes them. */
+  /**
+   * The digests of the user's login tokens, by token name. Only the class `Users` writes them, since it indexes them.
+   */
   readonly tokens = new Map<string, string>()
-  /** The ids of the access keys. Only `Users` writes them. */
+  /** The ids of the user's access keys for SQS. Only the class `Users` writes them, since it indexes them. */
   readonly accessKeys = new Set<string>()
   quotas: UserQuotas = {}
   #rights: UserRights = {}
@@ -93,8 +95,8 @@ export class Users {
   readonly #byAccessKey = new Map<string, StoredUser>()
   #patterns = 0
   /**
-   * Number of queues by the name of their creator. Queues are still counted after their user was deleted, and so are
-   * sessions.
+   * The number of queues that each user has created, for the quota. The count outlasts the deletion of the user, as
+   * does the count of sessions in `connections`.
    */
   readonly queues = new Tally()
   /** Number of attached sessions by the name of their user. */

@@ -53,20 +53,26 @@ const slots = {
 
 export class CompactedMessages {
   readonly rows = new OffsetList<CompactedRow>()
-  /** The values that have a TTL. */
+  /** The keys' current values that have a TTL, as a heap with the earliest expiry first. */
   readonly expiring = new Heap<CompactedRow>(slots, (a, b) => (a.expiresMs - b.expiresMs || a.offset - b.offset) < 0)
   /**
    * The offset from which no tombstone has been dropped. A reader that resumes below this offset may have missed the
    * deletion of a key.
    */
   completeFrom = 0
-  /** Retention or a command has removed the messages below this offset. Their rows are dropped later. */
+  /**
+   * Retention or a command has removed the messages below this offset. They may still be in `rows`, from which they are
+   * dropped later.
+   */
   first = 0
   /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
-  /** The replaced rows, in the order of their replacement. Removed rows may remain here, but never at the front. */
+  /**
+   * The messages that a newer one of the same key has replaced, in the order of their replacement. Those that were
+   * dropped since are taken out only when they reach the front.
+   */
   readonly #replaced = new Deque<CompactedRow>()
-  /** The tombstones that are the last rows of their keys. */
+  /** The tombstones of the keys that are currently deleted, oldest first. */
   readonly #tombstones = new Heap<CompactedRow>(slots, (a, b) => a.offset < b.offset)
   readonly #pending = new Deque<CompactedRow>()
   #bytes = 0
@@ -92,7 +98,7 @@ export class CompactedMessages {
     return this.rows.size - this.#byKey.size - this.#pending.size
   }
 
-  /** The size of all rows. */
+  /** The total size of all messages that the partition keeps, including replaced ones and tombstones. */
   get bytes(): number {
     return this.#bytes
   }

@@ -5,7 +5,7 @@ import type { DelayedRange } from './delayed-ranges.ts'
 import { UnmatchedOffsets } from './unmatched.ts'
 
 export class Cursor {
-  /** The next offset of each partition. A partition that was added later begins at 0. */
+  /** For each partition, the next offset that the group will read. A partition that is not listed yet begins at 0. */
   offsets: number[] = []
   /** The patterns of the topics that the group receives. Empty if it receives all topics. */
   match: readonly string[] = []
@@ -53,12 +53,18 @@ export class Cursor {
     }
   }
 
-  /** Estimates the size in bytes of the queue's backlog, which now has `length` messages. */
+  /**
+   * Estimates the size in bytes of the group's backlog, which now has `length` messages, from the average message size
+   * after the last refill.
+   */
   bytesOf(length: number): number {
     return length >= this.heldCount ? this.heldBytes : Math.ceil((this.heldBytes * length) / this.heldCount)
   }
 
-  /** Updates the size estimate. Call it before `count` messages with `bytes` join a backlog of `length` messages. */
+  /**
+   * Updates the estimated size of the group's backlog. Call it before `count` messages with a total size of `bytes`
+   * join the backlog, which has `length` messages so far.
+   */
   countTaken(length: number, count: number, bytes: number): void {
     this.heldBytes = this.bytesOf(length) + bytes
     this.heldCount = length + count
@@ -69,7 +75,10 @@ export function matchesAny(patterns: readonly string[], topic: string): boolean 
   return patterns.length === 0 || patterns.some((pattern) => topicMatches(pattern, topic))
 }
 
-/** Matches the topics of consecutive ranges. A range with the topic of the previous one needs no new comparison. */
+/**
+ * Tests the topics of a stream's message ranges against a group's patterns. It remembers the last result, since
+ * consecutive ranges often have the same topic.
+ */
 export class RangeMatcher {
   /** Whether the last checked topic matches. */
   isMatch = false

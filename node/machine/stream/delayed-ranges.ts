@@ -5,7 +5,10 @@ import type { LoggedRange } from './tail.ts'
 export interface DelayedRange extends LoggedRange {
   readonly dueMs: number
   readonly partition: number
-  /** The range's position in the heap. All other fields are immutable, so a checkpoint need not copy the range. */
+  /**
+   * The range's array index in the stream's heap of delayed ranges. It is the only mutable field, and checkpoints do
+   * not need it, so they need not copy the range.
+   */
   slot: number
 }
 

@@ -24,7 +24,10 @@ export function envelopeOf(published: PublishFrame, i: number): Envelope {
   return { topic, exchange, key: published.keyOf(i), priority: published.priorityOf(i) }
 }
 
-/** Returns a destination string whose deliveries show the envelope's topic and exchange. */
+/**
+ * Rebuilds a publish destination from a stream message's stored topic and exchange, so that the message is delivered
+ * with the original values of both.
+ */
 export function envelopeDestination({ topic, exchange }: Envelope): string {
   return exchange === undefined ? topic : exchangeDestination({ exchange, keys: [topic] })
 }

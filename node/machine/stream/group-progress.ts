@@ -10,13 +10,16 @@ export interface GroupProgress {
   readonly read: number
   readonly missed: number
   /**
-   * The partition's first offset when the group last moved. Messages below it are never counted as missed twice, even
-   * if the group rewinds.
+   * The partition's oldest retained offset when the group's offset last moved. Missed messages below it are already
+   * counted, and are not counted again if the group rewinds.
    */
   readonly countedTo: number
 }
 
-/** The groups of one protocol, by name. `statsOf` takes only a stream that `streamsOf` has just returned. */
+/**
+ * Gives access to the consumer groups of one protocol (Kafka or Redis), for their lag statistics. `statsOf` may be
+ * called only with a stream that `streamsOf` has just returned for the group.
+ */
 export interface GroupLags {
   readonly groups: Iterable<string>
   streamsOf(group: string): Iterable<string>
@@ -26,8 +29,9 @@ export interface GroupLags {
 export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }
 
 /**
- * Returns how many messages a group at `offset` has missed in total. The count does not grow while the group has no
- * valid offset, or in a compacted stream, where the group still gets the last value of each key.
+ * Returns how many messages retention or a trim has removed before a group, now at `offset`, could read them. The count
+ * does not grow while the group has no valid offset, or in a compacted stream, where the group still gets the last
+ * value of each key.
  */
 export function missedAt(partition: Partition, { missed, countedTo }: GroupProgress, offset = -1): number {
   if (offset < 0 || partition.compacted !== undefined) return missed

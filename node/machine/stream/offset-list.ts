@@ -7,13 +7,16 @@ import { partitionPoint } from '../base/binary-search.ts'
 
 export interface OffsetRow {
   readonly offset: number
-  /** The value of the list's removal counter when this row was removed. Infinity while the row is in the list. */
+  /**
+   * The serial number of this row's removal from its list, or Infinity while it is in the list. An iterator compares it
+   * to tell whether the row was removed before the iteration began.
+   */
   removal: number
 }
 
 export class OffsetList<Row extends OffsetRow> {
   #rows: Row[] = []
-  /** All rows before this array index are removed. */
+  /** The array index of the first row that is still in the list. Earlier rows are removed, but not yet dropped. */
   #start = 0
   #size = 0
   #removals = 0

@@ -21,8 +21,8 @@ import { PartitionTransactions } from './transactions.ts'
 const ERASED_SPANS_KEPT = 128
 
 /**
- * The oldest segment or range: the machine time of its last message, from which its age counts, and the wall-clock time
- * of its first message.
+ * The times of a partition's oldest segment, or of its oldest tail range if it has no segments: the machine time of the
+ * last message in it, from which retention counts its age, and the wall-clock time of the first.
  */
 interface OldestPart {
   readonly lastMs: number
@@ -40,12 +40,16 @@ export class Partition {
   lastId: bigint | undefined
   maxDeletedId = 0n
   /**
-   * A grace period, set when a declaration has replaced a default retention and the partition exceeded the new limits.
-   * Ages count from `sinceMs` at the earliest. The limits on count and bytes apply only once the messages from the
-   * offset `end` on reach those limits by themselves.
+   * A grace period that keeps a stricter retention from removing messages at once. It is set when a declaration has
+   * replaced a default retention and the partition exceeded the new limits. Ages count from `sinceMs` at the earliest.
+   * The limits on count and bytes apply only once the messages from the offset `end` on reach those limits by
+   * themselves.
    */
   grace: { readonly sinceMs: number; readonly end: number } | undefined
-  /** The offsets of individually deleted messages, or undefined until one is deleted. No span begins at `first`. */
+  /**
+   * The offsets of individually deleted messages, or undefined until one is deleted. The message at `first` is never
+   * among them, because `first` advances past deleted messages.
+   */
   deleted: OffsetSet | undefined
   /**
    * The deleted offsets, for counting missed messages. Unlike `deleted`, this set also keeps the newest spans below
@@ -59,7 +63,10 @@ export class Partition {
   #sealedBytes = 0
   #pages = 0
 
-  /** `tailFirst` is the offset that the next appended range gets. */
+  /**
+   * `tailFirst` is the offset that the next appended message gets. `first` is the oldest retained offset, which is
+   * lower if segments are about to be restored.
+   */
   constructor(tailFirst = 0, first = tailFirst) {
     this.tail = new Tail(tailFirst)
     this.#first = first
@@ -95,8 +102,9 @@ export class Partition {
   }
 
   /**
-   * Counts the confirmed messages at or after `offset`, including those behind an open transaction. The result is an
-   * upper bound if the partition is compacted, or has forgotten gaps after `offset` (see transactions.ts).
+   * Counts the confirmed messages at or after `offset`, including those behind an open Kafka transaction. The result is
+   * an upper bound if the partition is compacted, or if it no longer knows the offsets of some transaction markers and
+   * aborted messages after `offset` (see transactions.ts).
    */
   countFrom(offset: number): number {
     const from = Math.max(offset, this.#oldestOffset)
@@ -105,9 +113,9 @@ export class Partition {
   }
 
   /**
-   * Counts the confirmed messages at or after `offset`. Unlike `countFrom`, it also subtracts the old transaction
-   * markers and aborted messages of which only the total is known. The result is exact from offset 0 and for offsets
-   * after those, and an estimate for offsets among them.
+   * Counts the confirmed messages at or after `offset`. Unlike `countFrom`, it also subtracts the old Kafka transaction
+   * markers and aborted messages whose number is known, but not their offsets. The result is an estimate if `offset`
+   * lies among them, and otherwise exact.
    */
   lengthFrom(offset: number): number {
     const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first)) ?? 0
@@ -136,7 +144,10 @@ export class Partition {
     return this.messagesBetween(offset, this.#first)
   }
 
-  /** Counts the offsets from `first` on and below `end`, except known markers and aborted or deleted messages. */
+  /**
+   * Counts the messages from the offset `first` up to, but excluding, `end`. Deleted messages do not count, nor do
+   * Kafka's transaction markers and aborted messages, as far as their offsets are still known.
+   */
   messagesBetween(first: number, end: number): number {
     if (end <= first) return 0
     const countIn = (set: OffsetSet | undefined) => (set === undefined ? 0 : set.countFrom(first) - set.countFrom(end))
@@ -241,7 +252,8 @@ export class Partition {
   }
 
   /**
-   * Assigns Redis stream ids, from `first` on, to the range that is appended next. At `ID_MAX`, the highest ids repeat.
+   * Returns the range that is appended next with Redis stream ids from `first` on, and updates `lastId`. If the ids
+   * would exceed `ID_MAX`, they are shifted down to end there, and so repeat earlier ids.
    */
   withIds({ index, position, count, bytes, envelope }: LoggedRange, first: bigint): LoggedRange {
     const last = first + BigInt(count - 1)
@@ -273,7 +285,7 @@ export class Partition {
     return this.#pages
   }
 
-  /** The times of the oldest segment or range. Undefined if the partition is empty. */
+  /** When the oldest segment, or else the oldest range of the tail, was stored. Undefined if the partition is empty. */
   get oldest(): OldestPart | undefined {
     if (this.#segments.length > 0 || this.tail.ranges === 0) return this.#segments[0]
     const { timeMs, wallMs } = this.tail.range(0)
@@ -320,13 +332,17 @@ export class Partition {
   }
 
   /**
-   * Returns the first offset that remains if all segments and ranges that ended by the machine time `timeMs` are removed.
+   * Returns the first offset that remains if all segments and ranges that ended by the machine time `timeMs` are
+   * removed.
    */
   offsetAfter(timeMs: number): number {
     return this.#segmentAfter(({ lastMs }) => lastMs <= timeMs)?.first ?? this.tail.offsetAfter(timeMs)
   }
 
-  /** Returns the highest start of a segment or range from which at least `bytes` remain, or else the oldest start. */
+  /**
+   * Returns the offset up to which retention by size may trim: the highest start of a segment or tail range that leaves
+   * at least `bytes` of messages, or the oldest start if the partition is smaller.
+   */
   offsetKeeping(bytes: number): number {
     let left = this.bytes
     for (const segment of this.#segments) {

@@ -8,7 +8,10 @@ const view = new DataView(scratch.buffer)
 const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995
 
-/** A message without a key is partitioned by its sender's id, which keeps the messages of one sender in order. */
+/**
+ * Returns a message's partition number, from the hash of its key. Without a key it hashes the sender's id, which keeps
+ * the messages of one sender in order.
+ */
 export function partitionOf(key: string | undefined, sender: number, partitions: number): number {
   return partitions === 1 ? 0 : (murmur2(key ?? String(sender)) & 0x7fffffff) % partitions
 }

@@ -2,8 +2,8 @@
  * The tail of a partition: its newest messages, which are not yet sealed into a segment file. The tail holds references
  * into the log.
  *
- * Streams store messages in *ranges*. A range is a sequence of consecutive messages from one publish frame that have the
- * same envelope. Each range is one row in the tail, and later one record in a segment file.
+ * Streams store messages in *ranges*. A range is a sequence of consecutive messages from one publish frame that have
+ * the same envelope. Each range is one row in the tail, and later one record in a segment file.
  *
  * A range's message count and sizes are the differences between its row and the next row. Rows are never overwritten,
  * so checkpoints and seals can share the arrays.
@@ -13,10 +13,13 @@ import { partitionPoint } from '../base/binary-search.ts'
 import { MESSAGE_HEADER_BYTES } from '../base/segment.ts'
 import { type Envelope, isSameEnvelope, recordBytesOf } from './envelope.ts'
 
-/** A range ends before it would exceed this size. A larger message forms a range of its own. */
+/** The maximum size of the messages in one range of a stream. A single larger message forms a range of its own. */
 export const RANGE_BYTES_MAX = 64 * 1024
 
-/** The columns of a row. The first three are cumulative sums over all earlier ranges. */
+/**
+ * The tail stores each range as a row of numbers, and these are its columns. The first three are cumulative sums over
+ * all earlier ranges.
+ */
 const OFFSET = 0
 const BYTES = 1
 const RECORD_BYTES = 2
@@ -72,11 +75,14 @@ export interface StreamRange extends LoggedRange {
 export type TimeField = 'wallMs' | 'timestampMs'
 
 export class Tail {
-  /** The cumulative sums over all ranges, including the last one. */
+  /**
+   * The running totals of offsets, message bytes and segment record bytes after the newest range. The size of that
+   * range is their difference from its row.
+   */
   #sums: [offset: number, bytes: number, recordBytes: number]
   #rows = new Float64Array(0)
   #envelopes: Envelope[] = []
-  /** The rows from `#start` (inclusive) to `#end` (exclusive) are in use. */
+  /** The tail's ranges are the rows from `#start` (inclusive) to `#end` (exclusive). Earlier rows were dropped. */
   #start = 0
   #end = 0
 
@@ -156,7 +162,8 @@ export class Tail {
   }
 
   /**
-   * Returns the highest range offset from which at least `bytes` remain, or `first` if the tail is smaller than that.
+   * Returns the offset up to which retention by size may trim: the highest start of a range that leaves at least
+   * `bytes` of messages, or `first` if the tail is smaller.
    */
   offsetKeeping(bytes: number): number {
     const enough = this.#rangesWhile(BYTES, (each) => this.#sums[BYTES] - each >= bytes)
@@ -193,7 +200,10 @@ export class Tail {
     sums[BYTES] += bytes
   }
 
-  /** Advances `next` by one offset without storing a message. The tail must be empty. */
+  /**
+   * Uses up the next offset without storing a message, for a compacted partition, which stores its messages elsewhere.
+   * The tail must be empty.
+   */
   skip(): void {
     this.#sums[OFFSET]++
   }
@@ -219,8 +229,8 @@ export class Tail {
   }
 
   /**
-   * Whether the messages can be merged into the last range. A range must fit into one backfill frame, which holds fewer
-   * messages than a Kafka batch may have.
+   * Whether the messages directly follow the last range in the log, and fit into it. Their number is limited too: a
+   * range must fit into one backfill frame, which holds fewer messages than a Kafka batch may have.
    */
   #continues({ index, position, bytes, count: more }: LoggedRange, timeMs: number): boolean {
     const last = this.ranges - 1

@@ -10,20 +10,32 @@ export class StreamTotals {
   delayedBytes = 0
   segments = 0
   pages = 0
-  /** The number of offset spans: of open Kafka transactions, aborted ones, gaps, and deleted messages. */
+  /**
+   * How many ranges of offsets all partitions track: for open Kafka transactions, for aborted ones, for offsets without
+   * a confirmed message (markers and aborted messages), and for deleted messages.
+   */
   openSpans = 0
   abortedSpans = 0
   gapSpans = 0
   deletedSpans = 0
-  /** The number and size of all rows of compacted streams, and the number of replaced rows among them. */
+  /**
+   * The number and size of all messages that compacted streams keep, and how many of them a newer message of the same
+   * key has replaced.
+   */
   compactedRows = 0
   compactedBytes = 0
   compactedReplaced = 0
-  /** The number and size of the current values and pending rows of compacted streams. */
+  /**
+   * The number and size of the keys' current values in compacted streams, including messages that still wait for an
+   * open Kafka transaction.
+   */
   compactedValues = 0
   compactedValueBytes = 0
 
-  /** Updates the totals. Call it with -1 before a partition changes, and with 1 afterwards. */
+  /**
+   * Adds a partition to the cluster's stream totals, or subtracts it. Call it with -1 before the partition changes, and
+   * with 1 afterwards.
+   */
   count({ tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted }: Partition, change: 1 | -1): void {
     this.tailRanges += change * tail.ranges
     this.tailBytes += change * tail.recordBytes

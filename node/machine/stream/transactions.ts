@@ -5,7 +5,8 @@
 import { isInSpans, OffsetSet, type Span, spanAfter } from './spans.ts'
 
 /**
- * A partition remembers up to `GAPS_MAX` gaps, or only `GAPS_MIN` once all partitions together have `CLUSTER_GAPS_MAX`.
+ * A gap is a range of offsets with only transaction markers and aborted messages. A partition remembers its newest
+ * `GAPS_MAX` gaps, or as few as `GAPS_MIN` once all partitions together have `CLUSTER_GAPS_MAX`.
  */
 const GAPS_MAX = 4_096
 const GAPS_MIN = 64
@@ -17,11 +18,15 @@ export class PartitionTransactions {
   /** The offsets of aborted messages, in ascending order. */
   readonly aborted: Span[] = []
   /**
-   * The newest gaps, which do not count toward a group's lag. They are kept after retention has removed their offsets,
-   * so that a reader that skipped only gaps is not reported as having missed messages.
+   * The offsets of the newest transaction markers and aborted messages, which do not count toward a group's lag. They
+   * are kept after retention has passed them, so that a reader that skipped only such offsets is not reported as having
+   * missed messages.
    */
   readonly gaps = new OffsetSet()
-  /** The older gaps, of which only the number of offsets and the end of the last gap are kept. */
+  /**
+   * A summary of the transaction markers and aborted messages that are too old to be listed in `gaps`: their number,
+   * and the offset after the last of them.
+   */
   forgotten = { count: 0, end: 0 }
   #openSpans = 0
   #openCount = 0
@@ -36,7 +41,10 @@ export class PartitionTransactions {
     return Number.POSITIVE_INFINITY
   }
 
-  /** Counts the offsets at or after `offset` that are in gaps or belong to open transactions. */
+  /**
+   * Counts the offsets at or after `offset` without a confirmed message: those of open transactions, and the remembered
+   * transaction markers and aborted messages.
+   */
   unconfirmedFrom(offset: number): number {
     let count = this.gaps.countFrom(offset) + this.#openCount
     for (const spans of this.open.values()) {

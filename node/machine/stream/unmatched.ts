@@ -15,7 +15,7 @@ export class UnmatchedOffsets {
   readonly partitions = new Map<number, UnmatchedPartition>()
   #spans = 0
 
-  /** The number of spans in all partitions. */
+  /** The number of ranges of unmatched offsets that the group stores, over all partitions. */
   get spans(): number {
     return this.#spans
   }
@@ -24,7 +24,10 @@ export class UnmatchedOffsets {
     return this.partitions.get(partition)?.checkedEnd ?? 0
   }
 
-  /** Records that the messages up to `end` are checked, and that those from `first` to `end` do not match. */
+  /**
+   * Records that the partition's messages below `end` have been checked against the group's topic patterns, and that
+   * those from `first` on match none.
+   */
   add(partition: number, first: number, end: number): void {
     const known = this.partitions.get(partition) ?? { offsets: new OffsetSet(), checkedEnd: 0 }
     this.partitions.set(partition, known)
@@ -49,13 +52,16 @@ export class UnmatchedOffsets {
     return count
   }
 
-  /** Returns the first offset at or after `offset` that may match. */
+  /** Returns the first offset at or after `offset` that is not known to be excluded by the group's topic patterns. */
   skip(partition: number, offset: number): number {
     if (this.count(partition, offset, offset + 1) === 0) return offset
     return spanAround(this.partitions.get(partition)!.offsets.spans, offset)[1]
   }
 
-  /** Forgets the spans that end at or before `offset`. */
+  /**
+   * Forgets the partition's ranges of unmatched offsets that end at or before `offset`, once the cursor has passed
+   * them.
+   */
   forgetBelow(partition: number, offset: number): void {
     const offsets = this.partitions.get(partition)?.offsets
     if (offsets === undefined) return

@@ -22,7 +22,10 @@ export class QueuesView extends View {
   readonly consumers = this.#byName(consumersOf)
   /** The session that the queue is exclusive to. */
   readonly ownerOf = this.#byName((_, queue) => queue.owner?.id)
-  /** A live view of the queue's jobs. Undefined unless the queue has the setting `results`. */
+  /**
+   * A view of the queue's running jobs and stored results, which follows later changes of the state. Undefined unless
+   * the queue has the setting `results`.
+   */
   readonly jobs = this.#byName((state, queue) => settingOf(state, queue, 'results') && new QueueJobs(state, queue))
   readonly peek = this.#byName((_, queue, most: number, filter?: DeadLetterFilter) => peek(queue, most, filter))
   readonly inFlight = this.#byName(holdingsOf)
@@ -38,7 +41,7 @@ export class QueuesView extends View {
   readonly overrides = this.query((state) => [...state.overrides])
   /** The names of all queues, sorted. */
   readonly names = this.query((state) => [...state.queues.keys()].sort())
-  /** Whether a queue or a stream has this name. */
+  /** Returns 'queue' or 'stream' for the object with this name, or undefined if there is none. */
   readonly kindOf = this.query(({ queues, streams }, name: string) =>
     queues.has(name) ? 'queue' : streams.has(name) ? 'stream' : undefined,
   )
@@ -63,7 +66,7 @@ export class QueuesView extends View {
     return this.state.queues.size
   }
 
-  /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
+  /** The number of stored job results in all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
   get resultTotals(): { readonly count: number; readonly bytes: number } {
     const { count, bytes } = this.state.results
     return { count, bytes }
@@ -91,7 +94,10 @@ export class QueuesView extends View {
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
   }
 
-  /** Turns a function of a queue into a query that looks up the queue by its name. */
+  /**
+   * Wraps `read`, which takes a queue, as a query that takes the queue's name and returns undefined for an unknown
+   * name.
+   */
   #byName<Args extends unknown[], Result>(
     read: (state: State, queue: Queue, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {

@@ -16,12 +16,12 @@ export class RoutingView extends View {
   readonly declaredExchanges = this.query(({ exchanges }): Iterable<{ readonly name: string }> => exchanges.declared)
   /** Whether some message to the exchange may reach one that reads headers. */
   readonly mayReachHeaders = this.query(({ exchanges }, name: string) => exchanges.mayReachHeaders(name))
-  /** Whether any exchange hashes the header of this name. */
+  /** Whether any consistent-hash exchange routes by the header with this name. */
   readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
   /** The virtual hosts other than `/`, in the order of their names. */
   readonly virtualHosts = this.query(virtualHostRows)
   readonly virtualHostContents = this.query(contentsOf)
-  /** The settings of the exchange, in constant time. */
+  /** The settings of the exchange. It does not list the bindings, and so takes constant time. */
   readonly exchangeSettings = this.query(({ exchanges }, name: string) => {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)
@@ -36,7 +36,7 @@ export class RoutingView extends View {
     return this.state.exchanges.size
   }
 
-  /** The prefixes of the virtual hosts other than `/`. */
+  /** The prefixes that mark the names of queues and exchanges as belonging to a virtual host. The host `/` has none. */
   get prefixes(): ReadonlySet<string> {
     return this.state.exchanges.virtualHosts
   }

@@ -43,8 +43,9 @@ export class SessionsView extends View {
   }
 
   /**
-   * The endpoints of a protocol, in the order in which they were first advertised. `isRunning` reflects what the leader
-   * knows.
+   * The addresses at which nodes have advertised that they serve the protocol, in the order of their first
+   * advertisement. `isRunning` is false once the log shows that the node was lost, has restarted or has withdrawn its
+   * address.
    */
   endpoints(protocol: string): Endpoint[] {
     const { endpoints, boots } = this.state

@@ -28,11 +28,11 @@ export class StreamsView extends View {
   readonly locationOf = this.#byName(locationOf)
   /** Whether readers pass over this message of the stream's first partition, since it is deleted or aborted. */
   readonly isSkipped = this.#byName((stream, offset: number) => stream.partitions[0]!.isSkipped(offset))
-  /** A live view of one partition. */
+  /** A view of one partition, which follows later changes of the state. */
   readonly partition = this.#byName(
     (stream, number: number) => stream.partitions[number] && new PartitionView(stream, number),
   )
-  /** A live view of a key-value store. Undefined unless the stream is a store. */
+  /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>
     kind === 'store' ? { get: compacted!.get.bind(compacted), keys: keysFrom.bind(undefined, compacted!) } : undefined,
   )
@@ -42,7 +42,10 @@ export class StreamsView extends View {
       ? stream.partitions.map((partition) => partition.findTime(wallMs))
       : compactedOffsetsAtTime(stream, wallMs),
   )
-  /** Finds the next messages for a reader. Undefined unless the stream has the identity of the cursor. */
+  /**
+   * Finds where the next messages after a reader's cursor are stored. Undefined if the cursor belongs to another stream
+   * of the same name, such as one that was deleted.
+   */
   readonly planRead = this.#byName((stream, cursor: StreamCursor, bytesMax: number, countMax: number) => {
     if (identityOf(stream) !== cursor.identity) return undefined
     return (stream.compacted === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
@@ -76,7 +79,7 @@ export class StreamsView extends View {
     for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
   }
 
-  /** Turns a function of a stream into a query that looks up the stream by its name. */
+  /** Wraps `read`, which takes a stream, as a query that takes its name and returns undefined for an unknown name. */
   #byName<Args extends unknown[], Result>(
     read: (stream: Stream, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {
@@ -87,7 +90,7 @@ export class StreamsView extends View {
   }
 }
 
-/** The groups of the SDK. The id of a group is that of its queue. */
+/** Read-only access to the stream groups, which are queues that read a stream. A group has the id of its queue. */
 export class StreamGroupsView extends View {
   readonly ids = this.query(({ groups }) => groups.keys())
   /** The names of all groups and their streams. */
@@ -113,7 +116,7 @@ export class StreamGroupsView extends View {
   }
 }
 
-/** Kafka's groups. `stats` also covers those of Redis. */
+/** Read-only access to Kafka's consumer groups. `stats` also covers the consumer groups of Redis. */
 export class ConsumerGroupsView extends View {
   readonly stats = this.query(consumerGroupStats)
   /** The machine time of the last heartbeat of the member with this number. Undefined if there is no such member. */
@@ -125,7 +128,7 @@ export class ConsumerGroupsView extends View {
   )
   /** All groups, in the order in which they were made. */
   readonly all = this.query((state): Iterable<KafkaGroupView> => kafkaOf(state).consumerGroups.byName.values())
-  /** Whether an open Kafka transaction has an offset of the group for this partition. */
+  /** Whether an open Kafka transaction is about to commit an offset for this consumer group and partition. */
   readonly isCommitting = this.query((state, group: string, stream: string, partition: number) => {
     const id = state.streams.get(stream)?.id
     return id !== undefined && kafkaOf(state).producers.isCommitting(group, stream, id, partition)

@@ -2,8 +2,9 @@
 import type { State } from '../state/state.ts'
 
 /**
- * A view always reads the machine's current state, so it stays valid when a checkpoint replaces that state. What its
- * queries return may be live, and must then not be kept beyond the next entry.
+ * The base class of the read-only views. A view always reads the machine's current state, so it stays valid when a
+ * checkpoint replaces that state. Its queries may return parts of the state without copying them, and callers must not
+ * keep those beyond the next log entry.
  */
 export abstract class View {
   readonly #current: () => State

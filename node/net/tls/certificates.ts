@@ -29,9 +29,9 @@ export interface CertificatesOptions {
 
 /** The certificate, key and CAs that the node currently uses. */
 interface InUse extends CheckedCredentials {
-  /** The contents of the files. */
+  /** The contents of the certificate, key and CA files as they were read, to detect a change at the next poll. */
   readonly read: Credentials
-  /** Why other members reject this certificate when the node dials them. */
+  /** Why other members would reject this certificate when the node dials them. Undefined if they would accept it. */
   readonly clientProblem: string | undefined
 }
 
@@ -48,7 +48,7 @@ export class Certificates {
 
   readonly #onChange: (() => void)[] = []
 
-  /** Rejects with MeshError `Validation` when the files cannot be used. */
+  /** Loads the certificate, key and CAs. Rejects with MeshError `Validation` if the files cannot be used. */
   static async open(files: TlsConfig, options: CertificatesOptions): Promise<Certificates> {
     const read = await readCredentials(files)
     return new Certificates(files, options, await prepare(read, checkCredentials(files, read), options))
@@ -64,7 +64,7 @@ export class Certificates {
     return this.#inUse.credentials
   }
 
-  /** When the first certificate of the chain expires, its CAs included. */
+  /** The earliest expiry date of the node's certificate and of the CA certificates that it depends on. */
   get ends(): Date {
     return new Date(Math.min(...this.#inUse.expiries.map(({ date }) => date.getTime())))
   }
@@ -89,7 +89,10 @@ export class Certificates {
     this.#cancelTimer()
   }
 
-  /** Problems that need an operator's attention. */
+  /**
+   * Returns warnings for operators: certificates that expire soon or have expired, a certificate that members reject,
+   * and a renewal that cannot be used.
+   */
   warnings(): string[] {
     const warnings: string[] = []
     const { clientProblem, expiries } = this.#inUse
@@ -129,7 +132,10 @@ export class Certificates {
     for (const callback of this.#onChange) callback()
   }
 
-  /** A fault that is gone at the next poll came from files that were being replaced. */
+  /**
+   * Records why the certificate files are unusable, if they are. The reason is logged only once two polls in a row have
+   * found it, because a poll may read the files while they are being replaced.
+   */
   #recordFault(fault: string | undefined): void {
     const lasts = fault === this.#fault ? fault : undefined
     if (lasts !== undefined && lasts !== this.#lastingFault) {
@@ -146,7 +152,8 @@ async function prepare(
   { hasPeers }: CertificatesOptions,
 ): Promise<InUse> {
   const problem = hasPeers ? await checkAsClient(checked) : undefined
-  // A certificate that is not valid yet will become valid, and expiry has its own warning.
+  // Problems with the validity dates are not recorded: a certificate that is not valid yet will become valid, and
+  // expiry has its own warning.
   return { ...checked, read, clientProblem: problem?.isOfDates ? undefined : problem?.text }
 }
 

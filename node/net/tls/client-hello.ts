@@ -12,10 +12,13 @@ const SESSION_ID_AT = RECORD_HEADER_BYTES + 4 + 2 + 32
 /** The number of the extension for ALPN (RFC 7301). */
 const ALPN = 16
 
-/** The length of the first record, as far as it can be determined from these bytes. */
+/**
+ * Returns how many bytes of a connection must have arrived for its first TLS record to be complete. While the record's
+ * header is incomplete, returns the length of the header.
+ */
 export function firstRecordBytes(bytes: Buffer): number {
   const length = bytes.length < RECORD_HEADER_BYTES ? 0 : bytes.readUInt16BE(3)
-  // OpenSSL refuses a longer record by its header.
+  // Do not wait for the rest of an oversized record: OpenSSL refuses it as soon as it reads the header.
   return RECORD_HEADER_BYTES + (length > RECORD_BYTES_MAX ? 0 : length)
 }
 

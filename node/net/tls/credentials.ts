@@ -18,13 +18,13 @@ export interface Expiry {
   readonly date: Date
 }
 
-/** Credentials whose files match each other. */
+/** A certificate, key and CAs that were checked to belong together. */
 export interface CheckedCredentials {
-  /** Every certificate in `ca` is a trust anchor here, also an intermediate CA. */
+  /** The options for Node's TLS functions. Their `ca` is rewritten so that intermediate CAs are trust anchors too. */
   readonly credentials: Credentials
   /** The node's own certificate. */
   readonly leaf: X509Certificate
-  /** The last certificate on the path from the leaf to its root that the files contain. */
+  /** The certificate that is closest to the root CA in the node's chain, as far as the files contain that chain. */
   readonly top: X509Certificate
   /** The expiry dates of all certificates that the node depends on. */
   readonly expiries: readonly Expiry[]
@@ -33,7 +33,10 @@ export interface CheckedCredentials {
 /** OpenSSL's trust settings in DER: `SEQUENCE { SEQUENCE { serverAuth, clientAuth } }`. */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
-/** Rejects with MeshError `Validation`, which names the option whose file cannot be read. */
+/**
+ * Reads the certificate, key and CA files. Rejects with MeshError `Validation`, which names the option whose file
+ * cannot be read.
+ */
 export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
   const read = async (option: string, file: string) => {
     try {
@@ -49,7 +52,10 @@ export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Cre
   }
 }
 
-/** Throws MeshError `Validation` when the files do not match. */
+/**
+ * Parses the certificate, key and CAs. Throws MeshError `Validation` if one is malformed, if the key does not belong to
+ * the certificate, or if none of the given CAs has signed it.
+ */
 export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credentials): CheckedCredentials {
   const chain = certificatesIn('tls.cert', files.cert, cert)
   const leaf = chain[0]!
@@ -66,7 +72,8 @@ export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credential
     what: `the CA certificate '${subjectOf(each)}' in ${file}`,
     date: expiryOf(each),
   })
-  // Of two copies of a certificate OpenSSL keeps the first.
+  // The intermediate CAs that are marked as trust anchors come before the unmarked originals, because OpenSSL keeps the
+  // first of two copies of a certificate.
   const trusted = [...cas.filter((each) => !isRoot(each)).map(asTrustAnchor), ca].join('')
   return {
     credentials: { cert, key, ...(ca !== undefined && { ca: trusted }) },
@@ -99,8 +106,8 @@ function keyIn(file: string, pem: string): KeyObject {
 }
 
 /**
- * Returns the leaf and its issuers, as far as they are known. As in OpenSSL, trusted CAs come before intermediates, and
- * a renewed CA before its older certificate.
+ * Returns the certificate chain from `leaf` toward its root, as far as the issuers are known. Among several possible
+ * issuers it prefers, as OpenSSL does, a trusted CA to an intermediate, and a renewed CA to its older certificate.
  */
 function pathOf(
   leaf: X509Certificate,
@@ -122,8 +129,9 @@ function pathOf(
 }
 
 /**
- * OpenSSL ends a chain only at a root, or at a certificate with trust settings. The option `allowPartialTrustChain` would
- * have the same effect, but Node's TLS servers ignore it.
+ * Returns an intermediate CA's certificate as a PEM block with trust settings, because OpenSSL ends a chain only at a
+ * root or at such a certificate. The option `allowPartialTrustChain` would have the same effect, but Node's TLS servers
+ * ignore it.
  */
 function asTrustAnchor(ca: X509Certificate): string {
   const lines = Buffer.concat([ca.raw, TRUSTED_FOR_TLS])
@@ -141,6 +149,6 @@ function expiryOf({ validTo }: X509Certificate): Date {
 }
 
 function subjectOf({ subject }: X509Certificate): string {
-  // The subject is undefined if it is empty.
+  // Contrary to its type, Node's `subject` is undefined for a certificate with an empty subject.
   return (subject ?? '').replaceAll('\n', ', ')
 }

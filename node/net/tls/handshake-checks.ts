@@ -2,8 +2,9 @@
  * Tests a certificate before the node uses it. The node runs a TLS handshake with itself in memory, so OpenSSL applies
  * all of its rules: dates, key usage, key size, name constraints.
  *
- * The checks are separate, because the certificate in use may fail one for a good reason. For example, a node without
- * `ca` does not know the private CA that its clients trust. That must not let an expired renewal pass.
+ * A renewed certificate must pass each check that the current one passes. The checks are separate, because the current
+ * one may fail one of them for a good reason: a node without `ca` does not know the private CA that its clients trust.
+ * A single combined check would then let an expired renewal pass.
  */
 import { duplexPair } from 'node:stream'
 import { type ConnectionOptions, checkServerIdentity, connect, createServer, type TLSSocket } from 'node:tls'
@@ -76,7 +77,10 @@ function problemOf(what: string, why: string | undefined): Problem | undefined {
   return why === undefined ? undefined : { text: `${what} (${why})`, isOfDates: DATE_ERRORS.includes(why) }
 }
 
-/** Why the handshake has failed, and why each side's certificate was not verified. */
+/**
+ * The result of a test handshake: why it failed, and why the server's and the client's certificate could not be
+ * verified. Each field is undefined if there was no such problem.
+ */
 interface Outcome {
   readonly failure?: string
   readonly ofServer: string | undefined
@@ -99,7 +103,8 @@ async function handshake(server: Credentials, client: ConnectionOptions): Promis
     ])
     return { ofServer: verificationError(dialed), ofClient: verificationError(accepted) }
   } catch (error) {
-    // OpenSSL's error message contains a memory address, which would make one problem look like many.
+    // Prefer `reason` to OpenSSL's full message. That message contains a memory address, so the same problem would look
+    // new at each poll.
     const { reason, message } = error as Error & { reason?: string }
     const failure = reason ?? message
     return { failure, ofServer: failure, ofClient: failure }

@@ -20,7 +20,7 @@ export interface TlsGateOptions {
   readonly protocols?: string[]
   /** Whether other members dial this port. */
   readonly hasMembers?: boolean
-  /** Receives the admitted connections. */
+  /** Serves a connection once its TLS handshake is complete, or a plaintext connection if those are allowed. */
   readonly serve: (socket: Socket) => void
   /** Sends an explanation to a plaintext caller, and closes the connection. */
   readonly refuse: (socket: Socket) => void
@@ -75,8 +75,8 @@ export class TlsGate {
       ...(protocols && { ALPNProtocols: protocols }),
       handshakeTimeout: handshakeTimeoutMs,
       requestCert,
-      // Clients without ALPN have no certificate either, so they are admitted here. The peer listener checks
-      // certificates.
+      // Clients that offer no ALPN also reach the server for members, and have no certificate, so the handshake must
+      // not require one. The peer listener checks the certificates of members afterwards.
       rejectUnauthorized: false,
     })
     server.on('secureConnection', serve)

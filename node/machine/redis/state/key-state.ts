@@ -10,8 +10,8 @@ export const NO_FORGOTTEN_GAPS: { readonly count: number; readonly end: number }
 
 export class KeyState implements RedisKey {
   /**
-   * A value has or had the same name, and no Redis command has written to the queue or stream since. So the key means
-   * the value.
+   * True if a Redis string value has or had the same name as this queue or stream, and no Redis command has written to
+   * the queue or stream since. Redis commands then take the name to mean the string value.
    */
   sharesName = false
   readonly expiry: Timer<Due>
@@ -20,15 +20,22 @@ export class KeyState implements RedisKey {
    * it.
    */
   expiresInUse = false
-  /** The end of the list at which the last pop from the queue's front took place. */
+  /**
+   * The end of the Redis list (left or right) that the last pop from the queue's front used. The next push to the empty
+   * list uses it to keep that end as the front of the queue.
+   */
   poppedAt: ListEnd | undefined
   wasPopAMove = false
-  /** The number of messages that were pushed to the front of the list, for their order keys. */
+  /**
+   * The number of messages that were ever pushed to the queue's front. Their order keys are derived from this count, so
+   * that each sorts before the earlier ones.
+   */
   frontPushes = 0
   activeUntilMs = 0
   /**
-   * How many offsets of Kafka markers and aborted records lie below a certain offset, as an earlier trim has saved it.
-   * Later trims by length can cut exactly there (rules/forgotten-gaps.ts).
+   * The number (`count`) of Kafka transaction markers and aborted records below the offset `end`, as saved by an
+   * earlier trim. The partition forgets their exact offsets, and this count lets a later trim by length cut exactly at
+   * `end` (rules/forgotten-gaps.ts).
    */
   forgottenAtTrim = NO_FORGOTTEN_GAPS
 

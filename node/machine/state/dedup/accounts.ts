@@ -1,6 +1,6 @@
 /**
- * Counts the stored dedup ids by user and by queue. Each id points to its account, so the ids of a deleted queue are
- * released in one step, however many there are.
+ * Counts the stored dedup ids by user and by queue, for quotas and limits. Each id points to a counter, its *account*.
+ * So the ids of a deleted queue are invalidated (*released*) in one step, however many there are.
  */
 import { Tally } from '../../base/tally.ts'
 
@@ -11,13 +11,13 @@ import { Tally } from '../../base/tally.ts'
 export interface DedupAccount {
   /** The user whose quota these dedup ids count against. Empty if there is none. */
   readonly user: string
-  /** The id of the queue to which the messages were sent by name, or 0 for all other destinations. */
+  /** The id of the queue or stream to which the messages were sent by name, or 0 for all other destinations. */
   readonly queue: number
   ids: number
   characters: number
   /**
-   * The serial number of the release that freed this account's dedup ids, or infinity while they are valid. A snapshot
-   * of the ids compares it to tell whether the release came before the snapshot.
+   * Infinity while this account's dedup ids are valid. Once they are released (invalidated before their expiry), the
+   * serial number of that release, by which a snapshot of the ids tells whether the release came before it.
    */
   releasedAt: number
 }
@@ -25,18 +25,21 @@ export interface DedupAccount {
 export class DedupAccounts {
   readonly idsByUser = new Tally()
   readonly charactersByUser = new Tally()
-  /** The ids that are released, but whose rows still take memory. */
+  /** The number and total length of the dedup ids that were invalidated before their expiry, but still take memory. */
   readonly released = { ids: 0, characters: 0 }
-  /** Accounts that have ids and are not released, by queue and user. */
+  /** The accounts that count valid dedup ids, by queue id and then by user. */
   readonly #open = new Map<number, Map<string, DedupAccount>>()
   #releases = 0
 
-  /** The serial number of the last release. */
+  /** How often dedup ids have been released (invalidated early). A snapshot notes it to ignore later releases. */
   get releases(): number {
     return this.#releases
   }
 
-  /** Returns the account for a new id, which the caller must `count`. An id without a user and a queue needs none. */
+  /**
+   * Returns the account that counts the user's dedup ids for the queue, and creates it if needed. The caller must then
+   * add the new id with `count`. An id without a user and a queue needs no account.
+   */
   open(user: string, queue: number): DedupAccount | undefined {
     if (user === '' && queue === 0) return undefined
     const known = this.#open.get(queue)?.get(user)
@@ -46,7 +49,9 @@ export class DedupAccounts {
     return account
   }
 
-  /** Counts added ids, or removed ids if the numbers are negative. */
+  /**
+   * Adds a number of dedup ids and their length to the account and to its user's totals. Negative numbers remove ids.
+   */
   count(account: DedupAccount, ids: number, characters: number): void {
     if (isReleased(account)) {
       this.released.ids += ids
@@ -65,7 +70,8 @@ export class DedupAccounts {
   }
 
   /**
-   * Releases the ids of the queue, so that they count for no limit. It takes one step for each user who has ids there.
+   * Invalidates all dedup ids of a deleted queue, so that they count toward no limit. It takes one step for each user
+   * who has ids there.
    */
   release(queue: number): void {
     for (const account of this.#open.get(queue)?.values() ?? []) {
@@ -77,8 +83,8 @@ export class DedupAccounts {
   }
 
   /**
-   * Releases one id of the account, and returns a new, released account for that id. The new account keeps the user,
-   * since earlier captures may still read it.
+   * Invalidates one dedup id, by moving it from its account to a new account that is marked as released. Returns the
+   * new account. It keeps the user's name, since snapshots from before the release may still read it.
    */
   releaseOne(account: DedupAccount, characters: number): DedupAccount {
     const released = { ...account, ids: 0, characters: 0, releasedAt: ++this.#releases }

@@ -41,9 +41,9 @@ export interface DedupOwner {
 
 /** The progress of a sweep, which is the incremental pass that frees the rows of released dedup ids. */
 export interface Sweep {
-  /** The expiry time of the group of ids that the sweep has reached. */
+  /** The sweep visits dedup ids in groups by their expiry time. This is the expiry time of its current group. */
   readonly timeMs: number
-  /** How many rows at the front of that group the sweep has yet to visit. */
+  /** How many dedup ids at the front of its current expiry group the sweep has yet to visit. */
   readonly left: number
 }
 
@@ -52,7 +52,7 @@ type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
 /** A dedup id in the table, with the first message that used it, its owner and its expiry. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
-  /** The destination of the message, and its id (key.ts). */
+  /** The dedup key in UTF-8: the destination of the message, followed by its dedup id (key.ts). */
   readonly name: Uint8Array
   /** The machine time at which the id expires, milliseconds. */
   readonly untilMs: number
@@ -60,7 +60,7 @@ export interface DedupEntry extends FirstMessage, DedupOwner {
 
 /** The ids that expire in the same second. */
 interface ExpiryGroup {
-  /** The row that expires next. */
+  /** The row number of the group's oldest dedup id, which is the head of a linked list and is removed first. */
   first: number
   last: number
   size: number
@@ -104,13 +104,13 @@ class IdPage {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
-  /** The account of each row. The array has holes for the rows without an account. */
+  /** For each row, the account that counts its dedup id toward a user and a queue. Ids with neither leave holes. */
   readonly accounts: (DedupAccount | undefined)[] = []
-  /** The names of the rows, concatenated, in UTF-8. */
+  /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
-  /** Number of rows that are written. */
+  /** How many rows of the page have been filled with dedup ids, including those that were removed since. */
   rows = 0
-  /** Number of written rows that have not been removed. */
+  /** How many of the page's dedup ids have not been removed. A full page is dropped when this reaches 0. */
   left = 0
 
   constructor(number: number) {
@@ -134,7 +134,7 @@ class IdPage {
     return true
   }
 
-  /** Writes the next row, and returns its index in the page. */
+  /** Stores a dedup id in the page's next free row, and returns that row's index in the page. */
   add({ bytes, length, characters, hash }: RowName, { session, sequence }: FirstMessage, untilMs: number): number {
     const at = this.rows++
     const start = this.nameStart(at)
@@ -157,7 +157,10 @@ class IdPage {
 
 export class DedupIds {
   #buckets = new Int32Array(BUCKET_NUMBERS * BUCKETS_MIN)
-  /** The pages of rows, by page number. Undefined for unused numbers, and at 0, since row 0 stands for none. */
+  /**
+   * The pages that store the dedup ids, by page number. Freed pages are undefined. So is page 0, because the row number
+   * 0 stands for no row.
+   */
   #pages: (IdPage | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
@@ -165,10 +168,10 @@ export class DedupIds {
    * about the same time, and a few long-lived ids do not pin many pages.
    */
   readonly #open: IdPage[] = []
-  /** Rows by their names, for ids whose bucket was full. */
+  /** The row numbers of the dedup ids that did not fit into their hash bucket, by dedup key. */
   readonly #overflow = new Map<string, number>()
   readonly #groups = new Map<number, ExpiryGroup>()
-  /** The expiry times of the groups, ascending. */
+  /** The machine times, in whole seconds and ascending, at which a group of dedup ids expires. */
   readonly #times: number[] = []
   /** The expiry group to which the last id was added. The next id usually goes there too. */
   #lastGroup: ExpiryGroup | undefined
@@ -182,17 +185,20 @@ export class DedupIds {
    */
   sweep: Sweep | undefined
 
-  /** Number of rows, including those of released and expired ids that are not removed yet. */
+  /** The number of stored dedup ids, including invalidated and expired ones that are not removed yet. */
   get size(): number {
     return this.#size
   }
 
-  /** The length of all names together, as strings. */
+  /** The total length of all stored dedup keys (destination and id), in characters. */
   get characters(): number {
     return this.#characters
   }
 
-  /** The machine time at which the next ids can be removed: 0 during a sweep, and infinity if there are none. */
+  /**
+   * The machine time at which `forget` next has dedup ids to remove: 0 while a sweep is removing invalidated ids, and
+   * infinity if the table is empty.
+   */
   get dueMs(): number {
     return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
@@ -203,7 +209,7 @@ export class DedupIds {
     return row === 0 ? undefined : firstMessage(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK)
   }
 
-  /** Returns the row with this name that is neither expired nor released, or 0. */
+  /** Returns the number of the row that stores this dedup key and is still valid, or 0 if there is none. */
   #rowOf(name: DedupKey, nowMs: number): number {
     const { hash } = name
     for (let row = this.#rowsToSearch(hash); row !== 0; ) {
@@ -234,7 +240,10 @@ export class DedupIds {
     return found
   }
 
-  /** Releases one id, which `find` must find. Its message must have been sent to a queue by name. */
+  /**
+   * Invalidates one dedup id before its expiry, so that it can be used again. The id must be valid, and its message
+   * must have been sent to a queue by name.
+   */
   releaseOne(name: DedupKey, nowMs: number): void {
     const row = this.#rowOf(name, nowMs)
     const { accounts } = this.#pages[row >>> PAGE_BITS]!
@@ -242,15 +251,15 @@ export class DedupIds {
     this.#considerSweep()
   }
 
-  /** Releases the ids of messages that were sent to this queue by name. */
+  /** Invalidates the dedup ids of all messages that were sent to this queue by name, because the queue is deleted. */
   release(queue: number): void {
     this.accounts.release(queue)
     this.#considerSweep()
   }
 
   /**
-   * Adds an id. An earlier id with the same name must be expired or released. `account` is the result of
-   * `accounts.open`, or `RELEASED`.
+   * Stores a dedup id until `untilMs`. An earlier id with the same key must be expired or released. `account` counts
+   * the id toward quotas, and is the result of `accounts.open`, or `RELEASED`.
    */
   add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
@@ -266,7 +275,10 @@ export class DedupIds {
     this.#characters += name.characters
   }
 
-  /** Removes expired ids, then continues a sweep. Returns the number of rows visited, at most `most`. */
+  /**
+   * Removes expired dedup ids, and then continues the sweep that removes invalidated ones, if it is running. Returns
+   * the number of ids visited, at most `most`.
+   */
   forget(nowMs: number, most: number): number {
     let removed = 0
     while (removed < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
@@ -314,7 +326,10 @@ export class DedupIds {
     return visited
   }
 
-  /** Drops the first row of the group. An id that is not released gets a new row at the end of the group. */
+  /**
+   * One step of the sweep: removes the first dedup id of the expiry group, and adds it again at the end if it was not
+   * released. So the old page can be freed.
+   */
   #sweepFirst(group: ExpiryGroup, nowMs: number): void {
     const page = this.#pages[group.first >>> PAGE_BITS]!
     const at = group.first & AT_MASK
@@ -328,7 +343,7 @@ export class DedupIds {
     this.add(name, firstMessage(page, at), untilMs, nowMs, account && this.accounts.open(account.user, account.queue))
   }
 
-  /** Captures the ids in the order of their expiry, to be read later. */
+  /** Takes a snapshot of the dedup ids for a checkpoint or a state hash, without copying their pages. */
   capture(): CapturedIds {
     const groups = this.#times.map((timeMs) => ({ ...this.#groups.get(timeMs)! }))
     return new CapturedIds([...this.#pages], groups, this.#size, this.accounts.releases)
@@ -345,7 +360,7 @@ export class DedupIds {
     return page
   }
 
-  /** Adds the row to the group that expires at this time. */
+  /** Appends the row to the list of the dedup ids that expire at `timeMs`. */
   #append(row: number, timeMs: number): void {
     const group = this.#lastGroup !== undefined && this.#lastTimeMs === timeMs ? this.#lastGroup : this.#groupAt(timeMs)
     this.#lastGroup = group
@@ -381,8 +396,8 @@ export class DedupIds {
   }
 
   /**
-   * Adds the row to `#overflow`, unless a row with the same name is valid for longer. That can happen when a sweep
-   * copies an expired id, or a checkpoint restores a released one.
+   * Indexes a dedup id whose hash bucket is full in the overflow Map, unless the Map has a row with the same key that
+   * is valid for longer. That can happen when a sweep copies an expired id, or a checkpoint restores a released one.
    */
   #addOverflow(name: string, row: number): void {
     const previous = this.#overflow.get(name)
@@ -401,7 +416,7 @@ export class DedupIds {
     return this.#pages[row >>> PAGE_BITS]!.links[ROW_LINKS * (row & AT_MASK) + NEXT]!
   }
 
-  /** Removes the row from its bucket, or from `#overflow`. */
+  /** Removes a dedup id's row from the hash table, or from the overflow Map if it is not in its bucket. */
   #unlink(row: number, page: IdPage): void {
     const at = row & AT_MASK
     const bucket = bucketOf(this.#buckets, page.links[ROW_LINKS * at]!)
@@ -456,14 +471,16 @@ export class DedupIds {
   }
 }
 
-/** A snapshot of the ids. It can be read once. */
+/** A snapshot of the dedup ids, which can be read once, in the order of their expiry. */
 export class CapturedIds {
   readonly #pages: readonly (IdPage | undefined)[]
   readonly #groups: readonly ExpiryGroup[]
-  /** The serial number of the last release before the capture. Later releases must not show in it. */
+  /**
+   * How often dedup ids had been released (invalidated early) when the snapshot was taken. Ids that are released later
+   * must still appear as valid in it.
+   */
   readonly #releases: number
   #group = 0
-  /** Number of ids that are left to be read. */
   left: number
 
   constructor(pages: readonly (IdPage | undefined)[], groups: readonly ExpiryGroup[], size: number, releases: number) {
@@ -473,7 +490,7 @@ export class CapturedIds {
     this.left = size
   }
 
-  /** Returns the next id. There must be one. */
+  /** Returns the snapshot's next dedup id. Call it only while `left` is above 0. */
   next(): DedupEntry {
     const group = this.#groups[this.#group]!
     const page = this.#pages[group.first >>> PAGE_BITS]!
@@ -490,7 +507,9 @@ export class CapturedIds {
   }
 }
 
-/** The offset of the hash's bucket, chosen by the low bits of the hash. */
+/**
+ * Returns the array index at which the hash's bucket begins in `buckets`. The low bits of the hash choose the bucket.
+ */
 function bucketOf(buckets: Int32Array, hash: number): number {
   return Math.imul(hash, BUCKET_NUMBERS) & (buckets.length - 1)
 }
@@ -503,7 +522,7 @@ function filterBitOf(hash: number): number {
   return 1 << (hash >>> 27)
 }
 
-/** Makes the row the first one of its bucket. */
+/** Inserts a dedup id's row at the head of its hash bucket's chain, and sets its bit in the bucket's filter. */
 function putFirst(buckets: Int32Array, row: number, { links }: IdPage): void {
   const at = ROW_LINKS * (row & AT_MASK)
   const bucket = bucketOf(buckets, links[at]!)

@@ -16,11 +16,14 @@ export class DedupKey {
   length: number
   /** Length of the key as a string. */
   characters = 0
-  /** A signed 32-bit integer. V8 would allocate memory for larger numbers. */
+  /** The key's hash. It is a signed 32-bit integer, because V8 would allocate memory for larger numbers. */
   hash = 0
-  /** The id of the queue that the message was sent to by name. 0: it was sent to a topic or an exchange. */
+  /** The id of the queue or stream that the message was sent to by name. 0: it was sent to a topic or an exchange. */
   readonly queue: number
-  /** The length, characters and hash of the prefix alone, from which `read` continues. */
+  /**
+   * The length, characters and hash of the key's destination prefix alone. They are saved so that only the id has to be
+   * measured and hashed for each message.
+   */
   readonly #startLength: number
   readonly #startCharacters: number
   readonly #startHash: number
@@ -40,7 +43,10 @@ export class DedupKey {
     this.#startHash = this.#rawHash
   }
 
-  /** Replaces the part after the prefix with the id of message `i`, which must have one. */
+  /**
+   * Makes this the dedup key of message `i` of the frame: keeps the destination prefix, and replaces the id after it.
+   * The message must have a dedup id.
+   */
   read(frame: PublishFrame, i: number): void {
     this.length = frame.copyDedupId(i, this.bytes, this.#startLength)
     this.characters = this.#startCharacters
@@ -55,7 +61,7 @@ export class DedupKey {
     for (let at = from; at < length; at++) {
       const byte = bytes[at]!
       hash = Math.imul(hash ^ byte, 0x01000193)
-      // Continuation bytes do not count. A character of four bytes takes two UTF-16 code units.
+      // Count UTF-16 code units: a UTF-8 continuation byte adds none, and a character of four bytes takes two.
       if (byte >= 0x80) characters += byte < 0xc0 ? -1 : byte >= 0xf0 ? 1 : 0
     }
     this.#rawHash = hash
@@ -64,7 +70,7 @@ export class DedupKey {
   }
 }
 
-/** The id of the queue that a key or its destination names. 0: it names a topic or an exchange. */
+/** Returns the id of the queue or stream that a dedup key begins with, or 0 if it names a topic or an exchange. */
 export function queueIdOf(key: string): number {
   return key.startsWith('#') ? Number.parseInt(key.slice(1), 10) : 0
 }
