@@ -26,7 +26,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   DiskFull: 507,
 }
 
-/** `outcome` says whether a requested change was applied. */
+/** Sends an error as JSON. `outcome` tells the client whether the change that it requested was applied. */
 export function sendError(
   response: ServerResponse,
   status: number,
@@ -45,7 +45,7 @@ export function sendJson(response: ServerResponse, status: number, value: object
   send(response, status, 'application/json; charset=utf-8', `${JSON.stringify(value)}\n`)
 }
 
-/** Node omits the body by itself in a response to HEAD. */
+/** Sends a complete response with this body. For a HEAD request, Node omits the body by itself. */
 export function send(
   response: ServerResponse,
   status: number,

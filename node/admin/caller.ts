@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import type { ProbeResult } from './source.ts'
 
-/** Rejects with MeshError: Unauthorized or Overloaded. */
+/** Authenticates a request by its `Authorization` header. Rejects with MeshError: Unauthorized or Overloaded. */
 export function callerOf(request: IncomingMessage, access: Access): Promise<User> {
   return access.authenticate(credentialsOf(request.headers.authorization), request.socket.remoteAddress)
 }

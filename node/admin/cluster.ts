@@ -22,7 +22,7 @@ import { sendError, sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 
 export interface ClusterControl {
-  /** Rejects with MeshError. */
+  /** Runs a cluster operation if this node is the leader, and otherwise names the leader. Rejects with MeshError. */
   run(operation: MembershipOperation): Promise<OperationAnswer>
   /** The URL under which a node's peers reach it. */
   urlOf(id: string): string | undefined

@@ -17,7 +17,7 @@ const types: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.svg': 'image/svg+xml',
 }
-/** The page loads only its own files and connects only to the node that served it. */
+/** The Content-Security-Policy: the page loads only its own files and connects only to the node that served it. */
 const policy = [
   "default-src 'none'",
   ...['script-src', 'style-src', 'img-src', 'connect-src'].map((kind) => `${kind} 'self'`),
@@ -46,7 +46,7 @@ export class Dashboard {
     }
   }
 
-  /** False in a checkout that was never built. */
+  /** Whether the dashboard's bundled files exist. False in a checkout that was never built. */
   get isBuilt(): boolean {
     return this.#files.has(PAGE)
   }
@@ -57,7 +57,7 @@ export class Dashboard {
   }
 
   sendPage(request: IncomingMessage, response: ServerResponse): void {
-    // Clients that do not accept HTML get plain text at the same URL.
+    // `Vary` includes `Accept`, because clients that do not accept HTML get plain text at the same URL.
     sendFile(request, response, this.#files.get(PAGE)!, 'no-cache', 'Accept, Accept-Encoding')
   }
 

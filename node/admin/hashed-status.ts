@@ -4,8 +4,9 @@ import { runInTimeSlices } from '../base/time-slice.ts'
 import type { AdminSource, NodeStatus } from './source.ts'
 
 /**
- * Returns a function that resolves with the status. One hash is computed at a time, since each holds a capture of the
- * state. The calls that arrive meanwhile share the next hash, so no status is older than its call.
+ * Returns a function that resolves with the node's status and the hash of its replicated state. One hash is computed at
+ * a time, since each holds a capture of the state. The calls that arrive meanwhile share the next hash, so no status is
+ * older than its call.
  */
 export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'captureForHash'>): () => Promise<NodeStatus> {
   let last: Promise<unknown> = Promise.resolve()

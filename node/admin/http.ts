@@ -36,19 +36,22 @@ import type { AdminSource, ProbeResult } from './source.ts'
 import { parseTarget } from './target.ts'
 
 export interface AdminOptions {
-  /** Holds the sync histogram, which the node records into before this handler exists. Default: a new instance. */
+  /**
+   * Renders /metrics. It is passed in because the node records the durations of log syncs in it before this handler
+   * exists. Default: a new instance.
+   */
   readonly metrics?: NodeMetrics
-  /** Default: no authentication. */
+  /** Authenticates callers and checks their permissions. Default: no authentication. */
   readonly access?: Access
   /** Runs cluster operations. Default: their routes do not exist. */
   readonly cluster?: ClusterControl
   /** Receives the audit log. Default: no audit log. */
   readonly logger?: Logger
-  /** Default: the publish route does not exist. */
+  /** Publishes the messages of `POST /publish/…`. Default: the publish route does not exist. */
   readonly publisher?: MessagePublisher
-  /** Default: browsers get a static page at `/`. */
+  /** The files of the web UI. Default: browsers get a static page at `/`. */
   readonly dashboard?: Dashboard
-  /** Default: the routes below `/api/` do not exist. */
+  /** The data for RabbitMQ's management API. Default: the routes below `/api/` do not exist. */
   readonly management?: ManagementSource
 }
 
@@ -150,7 +153,8 @@ interface GuardedCall {
 
 /** Responds with 401 if the caller is not authenticated, and with 403 if the permission is denied. */
 async function serveCaller({ request, response, access, source, permission, serve }: GuardedCall): Promise<void> {
-  // Readiness is read first, because the node may catch up while the password is checked against outdated users.
+  // Read before the login whether the node knows all users. It may catch up during the password check, and a rejection
+  // by its outdated users would then be reported as final.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {

@@ -37,7 +37,10 @@ export class LoopStall {
     this.#delays.disable()
   }
 
-  /** The delays since the last call. They are 0 at the first call, which begins the measurement, and after `stop`. */
+  /**
+   * Returns the event-loop delays since the last call. They are 0 at the first call, which begins the measurement, and
+   * after `stop`.
+   */
   async take(): Promise<LoopDelays> {
     if (!this.#isRunning || this.#delays.enable()) return none
     // A stall in the current event-loop turn is recorded when timers run next, which is within two turns.

@@ -38,7 +38,10 @@ const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
  */
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
-/** These error codes have a series from the start, so that the first rejection shows as an increase. */
+/**
+ * The error codes that have a series in `meshmq_messages_refused_total` even at 0, so that Prometheus sees the first
+ * rejection as an increase.
+ */
 const usualRejections = [
   'DiskFull',
   'Forbidden',
@@ -102,7 +105,7 @@ export class NodeMetrics {
     this.#deliveries.observe(seconds)
   }
 
-  /** The text of one scrape. */
+  /** Returns all metrics of the node in Prometheus' text format, for one request to /metrics. */
   async render(snapshot: MetricsSnapshot): Promise<string> {
     const { descriptors, queueSeriesMax = QUEUE_SERIES_MAX } = this.#options
     const { raft, storage, state, traffic, connections, failedLogins, warnings } = snapshot

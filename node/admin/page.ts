@@ -31,7 +31,10 @@ const style = 'body{font:1rem/1.5 system-ui,sans-serif;max-width:42rem;margin:3r
 const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`
 
-/** `info` is undefined if the request may not read /status. */
+/**
+ * Renders the page at `/` as HTML or plain text. `info` is undefined if the caller may not read /status, and the page
+ * then hides the node's id and version.
+ */
 export function renderPage(accept: string | undefined, info: PageInfo | undefined): HtmlPage {
   const title = info === undefined ? 'meshmq' : `meshmq ${info.version}, node ${info.node}`
   const access = info === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []
@@ -59,7 +62,7 @@ ${notes.join('\n')}
   return { contentType: 'text/html; charset=utf-8', headers, body }
 }
 
-/** Browsers list `text/html` explicitly. Clients that accept any type get plain text. */
+/** Whether the `Accept` header lists `text/html` explicitly, as browsers do. A wildcard does not count. */
 export function acceptsHtml(accept = ''): boolean {
   return accept
     .split(',')

@@ -27,8 +27,9 @@ import type { BodyBudget } from './request-body.ts'
 
 export interface MessagePublisher {
   /**
-   * Resolves when a majority has the message on disk. Rejects with MeshError. Calls `check` right before it sends the
-   * message, which may be much later if the node is not ready yet.
+   * Publishes a message, and resolves when a majority has it on disk. Rejects with MeshError. It calls `check`, which
+   * throws if the caller has lost the permission, right before it sends the message. That may be much later if the node
+   * is not ready yet.
    */
   publish(
     topic: string,
@@ -45,7 +46,10 @@ export interface MessagePublisher {
 const PATH = '/publish/'
 const HEADER_PREFIX = 'meshmq-header-'
 const TRACE_HEADERS = ['traceparent', 'tracestate']
-/** Longer JSON is converted in time slices. JSON.parse is faster, but blocks the event loop. */
+/**
+ * A JSON body up to this length is read with JSON.parse, which is faster but blocks the event loop. A longer one is
+ * converted in time slices.
+ */
 const PARSED_CHARS_MAX = 64 * 1024
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -53,7 +57,7 @@ export function isPublishPath(path: string): boolean {
   return path.startsWith(PATH)
 }
 
-/** `request` is a POST. `check` throws MeshError if its sender may not publish on the topic. */
+/** Serves `POST /publish/TOPIC`. `check` throws MeshError if the caller may not publish on the topic. */
 export async function publishMessage(
   publisher: MessagePublisher,
   budget: BodyBudget,
@@ -139,14 +143,14 @@ function readHeaders(given: IncomingMessage['headers']): Record<string, string> 
   for (const [name, value] of Object.entries(given)) {
     const key = name.startsWith(HEADER_PREFIX) ? name.slice(HEADER_PREFIX.length) : name
     if (key === name && !TRACE_HEADERS.includes(name)) continue
-    // Node reads each byte of a header as one character.
+    // Node decodes header bytes as Latin-1. Recover the bytes, so that a UTF-8 value is read correctly.
     const bytes = Buffer.from(String(value), 'latin1')
     headers[key] = readText(bytes) ?? String(value)
   }
   return headers
 }
 
-/** Returns undefined if the bytes are not valid UTF-8. */
+/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 function readText(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes)

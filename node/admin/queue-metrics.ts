@@ -8,7 +8,7 @@ import { inSlices, nextTurn } from '../base/time-slice.ts'
 import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { QueueMetrics, StateMetrics } from './source.ts'
 
-/** The default of the option `queueSeriesMax`. */
+/** How many queues, and how many streams, get their own series unless the option `queueSeriesMax` is set. */
 export const QUEUE_SERIES_MAX = 1_000
 
 const helps = {
@@ -29,8 +29,9 @@ const gaugesOf = {
 } as const
 
 /**
- * Unlike gauges, counters have no series that sums up the remaining queues. That sum would decrease when a queue gets
- * its own series, and Prometheus would treat the decrease as a counter reset.
+ * Maps the name of each per-queue counter to its field in the queue's stats and its help text. Unlike gauges, counters
+ * have no series that sums up the queues without their own series. That sum would decrease when a queue gets its own
+ * series, and Prometheus would treat the decrease as a counter reset.
  */
 const countersOf = {
   messages_published: ['published', 'Messages enqueued'],
@@ -42,7 +43,10 @@ const countersOf = {
 
 interface QueueReading {
   readonly queue: QueueMetrics
-  /** A point-in-time copy, so that the sum for the other queues is consistent. */
+  /**
+   * A copy of the queue's counts at the time of the scan. The sum for the queues without their own series is the total
+   * minus these, so both must be from the same moment.
+   */
   readonly stats: Sum
 }
 
@@ -97,7 +101,10 @@ async function addAges(registry: Registry, state: StateMetrics, queues: readonly
   addGauges(registry, 'meshmq_queue_oldest_message_age_seconds', help, samples)
 }
 
-/** Scans all queues in time slices. It holds at most about twice `seriesMax` of them in memory. */
+/**
+ * Scans all queues in time slices, and returns their totals and the `seriesMax` queues with the most messages. It holds
+ * at most about twice that many in memory.
+ */
 async function survey(queues: Iterable<QueueMetrics>, seriesMax: number): Promise<Survey> {
   const deepest: QueueReading[] = []
   const cut = () => {

@@ -14,7 +14,10 @@ const SMALL_BYTES_MAX = 64 * 1024
 export class BodyBudget {
   #held = 0
 
-  /** Reads the body as `readBody` does, and passes it to `handle`. Rejects with MeshError Overloaded at the limit. */
+  /**
+   * Reads a request's body and passes it to `handle`. Rejects with MeshError Overloaded if the body is not small and
+   * the node already holds too many bytes of bodies.
+   */
   async withBody<T>(request: IncomingMessage, bytesMax: number, handle: (body: Buffer) => Promise<T>): Promise<T> {
     let own = 0
     const count = (bytes: number) => {
@@ -31,9 +34,9 @@ export class BodyBudget {
 }
 
 /**
- * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the
- * client disconnects. In the first case the connection stays open, so that the client gets the response. `admits` is
- * called for each chunk, and the call rejects with Overloaded if it returns false.
+ * Reads the whole body of a request. Rejects with MeshError PayloadTooLarge as soon as the body is known to be too
+ * large, and with Connection if the client disconnects. In the first case the connection stays open, so that the client
+ * gets the response. `admits` is called for each chunk, and the call rejects with Overloaded if it returns false.
  */
 export async function readBody(
   request: IncomingMessage,
@@ -57,7 +60,7 @@ export async function readBody(
   }
   if (bytes > bytesMax) throw tooLarge()
   if (isAdmitted) return Buffer.concat(chunks)
-  // The rest is discarded, since many clients read no response before they have sent the whole body.
+  // Read and discard the rest of the rejected body, since many clients read no response before they have sent it all.
   request.resume()
   throw new MeshError('Overloaded', 'the node is handling too many large bodies; try again')
 }

@@ -3,7 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client'
 
 type Labels = Readonly<Record<string, string>>
 
-/** A value with its labels. */
+/** One value of a metric, with the Prometheus labels that identify its series. */
 export type Sample = readonly [labels: Labels, value: number]
 
 /** The label of the series that sums up the queues or streams without series of their own. */

@@ -1,21 +1,22 @@
 /**
  * The data that a node reports at /healthz, /readyz, /status and /metrics. node/core/status-report.ts implements
- * `AdminSource`; the CLI and tests read the same types.
- *
- * All values are point-in-time copies.
+ * `AdminSource`; the CLI and tests read the same types. The values are point-in-time copies, unless their comment says
+ * otherwise.
  */
 import type { Role } from '../../raft/index.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
-  /** A human-readable reason; absent if `ok` is true. */
+  /** A human-readable reason why the health or readiness check has failed; absent if `ok` is true. */
   readonly reason?: string
   /** Human-readable problems that need an operator's attention but do not keep the node from serving clients. */
   readonly warnings?: readonly string[]
 }
 
 export interface AdminSource {
-  /** Liveness. A failure calls for a restart, so a missing leader is not a failure. */
+  /**
+   * Whether the process is healthy, for /healthz. A failure calls for a restart, so a missing leader is not a failure.
+   */
   healthy(): ProbeResult
   /** Whether the node serves clients: it knows an established leader and has caught up with it. */
   ready(): ProbeResult
@@ -23,7 +24,7 @@ export interface AdminSource {
   knowsUsers(): ProbeResult
   /** The status without `stateHash`. */
   status(): NodeStatus
-  /** Captures the replicated state as of the call. Resolves with the short steps that compute its hash. */
+  /** Captures the replicated state as of the call. Resolves with a generator that computes its hash in short steps. */
   captureForHash(): Promise<Generator<undefined, string>>
   metrics(): MetricsSnapshot
 }
@@ -34,7 +35,7 @@ export interface NodeStatus {
   readonly node: string
   /** The version of the meshmq package. */
   readonly version: string
-  /** The option `clusterName`. */
+  /** The name of the cluster, from the node option `clusterName`. */
   readonly clusterName: string
   /** The id generated when the cluster was bootstrapped. Absent until the cluster's first log entry is applied. */
   readonly clusterId?: string
@@ -71,7 +72,7 @@ export interface NodeStatus {
   readonly installing?: number
   /** The number of log entries whose message bodies are missing on this node, and not yet restored from a peer. */
   readonly missingBodies: number
-  /** The free space on this node's disk is below its reserve. */
+  /** Whether the free space on this node's disk is below the amount that the node keeps in reserve. */
   readonly diskFull: boolean
   /** The free space on this node's disk. Absent until it is measured. */
   readonly diskFreeBytes?: number
@@ -81,7 +82,7 @@ export interface NodeStatus {
   readonly alarms: readonly string[]
   /** The resident memory of the node's process. Absent if it is not measured. */
   readonly memoryBytes?: number
-  /** The time of the replicated state machine. */
+  /** The replicated clock that the leader stamps on log entries, milliseconds. It stands still without a leader. */
   readonly machineTimeMs: number
   /**
    * The state machine's active `version`, the highest version that this node accepts (`known`), and the reasons that
@@ -118,7 +119,7 @@ export interface MemberStatus {
   readonly down: boolean
   /** The role in the applied membership. `none`: the id has an address in `cluster`, but is not a member. */
   readonly role: 'voter' | 'learner' | 'none'
-  /** Present only in the leader's status, for the other members. */
+  /** How far the member has replicated the log. Present only in the leader's status, for the other members. */
   readonly progress?: MemberProgress
 }
 
@@ -130,7 +131,7 @@ export interface MemberProgress {
   readonly lagEntries: number
   /** The leader searches for the last matching entry (`probe`), streams entries, or sends a checkpoint (`install`). */
   readonly mode: 'probe' | 'replicate' | 'install'
-  /** Nonzero while the member is in doubt (see `NodeStatus.doubt`). */
+  /** Nonzero while the member is excluded from quorums because it may have lost votes or log entries. */
   readonly doubt: number
 }
 
@@ -181,8 +182,8 @@ export interface StreamMetrics {
   /** Counts the messages that got an offset since the stream was declared. */
   readonly appended: number
   /**
-   * Present only if the stream keeps keys. `keys` is their number, and `usage` is the used fraction of `maxKeys` or of
-   * `maxBytes`, whichever is higher.
+   * Present only for a store or another stream that keeps keys. `keys` is their number, and `usage` is the used
+   * fraction of `maxKeys` or of `maxBytes`, whichever is higher.
    */
   readonly keys?: number
   readonly usage?: number
@@ -206,13 +207,15 @@ export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
 
 export interface StreamsMetrics {
   readonly groups: readonly GroupMetrics[]
-  /** A generator that computes one row for each pair of consumer group and stream, in short steps. */
+  /**
+   * A generator that computes, in short steps, the metrics of each Kafka or Redis group for each stream that it reads.
+   */
   readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
   /** All streams. `limits.partitionsMax` bounds their number. */
   readonly all: readonly StreamMetrics[]
-  /** The number of delayed batches in all streams, up to `limits.delayedBatchesMax`. */
+  /** The number of batches of delayed messages that wait in all streams, up to `limits.delayedBatchesMax`. */
   readonly delayedBatches: number
-  /** The dead letters that the leader has not copied into their streams yet. */
+  /** The number of dead letters whose destination is a stream, and which the leader has not appended to it yet. */
   readonly waitingDeadLetters: number
   /** The segment files of all streams, and their size. */
   readonly segments: number
@@ -220,11 +223,12 @@ export interface StreamsMetrics {
 }
 
 export interface ResultMetrics {
-  /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
+  /** The number of job results that all queues keep, and the bytes that they count toward `limits.resultsBytesMax`. */
   readonly count: number
   readonly bytes: number
   /**
-   * Counts the job results stored in the cluster since this node started, as do `evicted` and `omitted` (by reason).
+   * Counts of job results in the cluster since this node started: `stored` ones, ones `evicted` early at the size
+   * limit, and ones whose value was `omitted`, by reason.
    */
   readonly stored: number
   readonly evicted: number
@@ -243,7 +247,7 @@ export interface MessageTotals {
   readonly acked: number
   readonly released: number
   readonly rejected: number
-  /** Handler failures and consumer timeouts. */
+  /** The number of deliveries that failed, because the handler failed or the consumer timed out. */
   readonly failed: number
   /** Dead letters that were redriven. */
   readonly redriven: number
@@ -258,9 +262,9 @@ export interface MessageTotals {
 export interface TrafficMetrics {
   /** Messages that this node's clients have published. */
   readonly received: number
-  /** Received messages that the cluster has accepted. */
+  /** Messages from this node's clients that the cluster has accepted. */
   readonly confirmed: number
-  /** Received messages that the cluster has rejected, by error code. */
+  /** Messages from this node's clients that were rejected, by error code. That includes rejections by an adapter. */
   readonly refused: ReadonlyMap<string, number>
   /** Messages dead-lettered in the whole cluster since this node started, by reason. */
   readonly deadLettered: ReadonlyMap<string, number>
@@ -298,7 +302,9 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
    * Every queue, in any order. Iteration is interleaved with other work, so a queue's statistics may change meanwhile.
    */
   readonly queues: Iterable<Queue>
-  /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
+  /**
+   * Returns the age of each queue's oldest ready message, milliseconds; undefined if there is none or it is unknown.
+   */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
   /** Returns the number of SQS receives and blocked Redis pops that wait for messages of the queue, or hold some. */
   receivesOf?(queue: string): number
@@ -313,8 +319,9 @@ export interface MetricsSnapshot {
   readonly raft: readonly RaftMetrics[]
   readonly storage: StorageMetrics
   /**
-   * Undefined after a restart, until the node has replayed the state that the cluster had at that time. The counters
-   * would otherwise be lower than at the last scrape, which Prometheus treats as a reset, counting everything twice.
+   * The metrics of the replicated state. Undefined after a restart, until the node has replayed the state that the
+   * cluster had at that time. The counters would otherwise be lower than at the last scrape, which Prometheus treats as
+   * a reset, counting everything twice.
    */
   readonly state: StateMetrics | undefined
   readonly traffic: TrafficMetrics
@@ -325,7 +332,7 @@ export interface MetricsSnapshot {
   readonly adapters?: Readonly<Record<string, AdapterStatus>>
   /** Rejected logins since the process started. */
   readonly failedLogins: number
-  /** The number of warnings that `ready` returns. */
+  /** The number of warnings in the response of /readyz. */
   readonly warnings: number
   /** How far this machine's clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs?: number | undefined

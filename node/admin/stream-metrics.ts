@@ -34,8 +34,8 @@ export async function addStreams(
     // Yield, since adding a thousand series takes about a millisecond.
     await nextTurn(systemClock)
   }
-  // This counter has no series for the remaining streams. Their sum would decrease when a stream gets its own series,
-  // which Prometheus treats as a reset.
+  // Unlike the gauges, this counter has no series for the sum of the streams without their own series. That sum would
+  // decrease when a stream gets its own series, which Prometheus treats as a reset.
   addCounters(registry, 'meshmq_stream_messages_appended_total', 'Messages that got an offset', samples('appended'))
   addGauge(registry, 'meshmq_streams', 'Streams of the cluster', all.length)
   addGauge(registry, 'meshmq_streams_without_series', 'Streams without series of their own', rest.length)

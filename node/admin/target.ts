@@ -6,7 +6,10 @@
 
 const schemes = ['http:', 'https:', 'ws:', 'wss:']
 
-/** Returns undefined if the target is neither a path nor a URL, like the `*` of OPTIONS. */
+/**
+ * Parses the target of an HTTP request, and removes repeated and trailing slashes from its path. Returns undefined if
+ * the target is neither a path nor a URL, like the `*` of OPTIONS.
+ */
 export function parseTarget(text = '/'): URL | undefined {
   const href = text.startsWith('/') ? `http://node${text}` : text
   const url = URL.canParse(href) ? new URL(href) : undefined

@@ -1,10 +1,10 @@
 /**
  * Access keys, for protocols whose clients sign their requests. The node needs the secret itself to check a signature,
- * so a stored hash does not do. The cluster stores only a key's id, and the secret is an HMAC of the id under the node
- * option `accessKeySecret`. So a backup contains no login.
+ * so it cannot store only a hash. Instead the cluster stores only a key's id, and the secret is an HMAC of the id under
+ * the node option `accessKeySecret`. So a backup contains no secret of an access key.
  *
- * An id ends with check characters under the same option. A node with another value can thus name that mistake, where
- * it would otherwise only see wrong signatures.
+ * An id ends with check characters, which are an HMAC under the same option. So a node with another value of the option
+ * can report that mistake, where it would otherwise only see wrong signatures.
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { MeshError } from '../../wire/errors.ts'

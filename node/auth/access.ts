@@ -27,7 +27,10 @@ import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from '
 /** The maximum number of users whose verified passwords are cached. */
 const VERIFIED_MAX = 10_000
 
-/** A token, or a user name and password. A ticket from an earlier login skips the password check. */
+/**
+ * A token, or a user name and password. `ticket` is a proof that a node has issued at an earlier login with that
+ * password, and skips the slow password check.
+ */
 export interface Credentials {
   readonly token?: string | undefined
   readonly user?: string | undefined
@@ -37,17 +40,20 @@ export interface Credentials {
 
 /** An authenticated caller. Its permissions depend on the current cluster state: check them with `Access.may`. */
 export interface User {
-  /** The name of a replicated user, who owns its sessions. Empty for other callers. */
+  /** The name of the user in the cluster's state. Empty for a caller with a node's token or without authentication. */
   readonly name: string
   readonly kind: 'anybody' | 'tokenHolder' | 'user'
-  /** The credential of the login: the stored hash of the password, the digest of the token, or the access key's id. */
+  /**
+   * The credential of the login: the stored hash of the password, the digest of the token, or the access key's id.
+   * `isCurrent` uses it to detect that the credential was changed or revoked.
+   */
   readonly proof?: string
 }
 
 /** A user as the cluster stores it. */
 export interface KnownUser extends Permissions {
   readonly name: string
-  /** A hash; empty if the user has no password. */
+  /** The scrypt hash of the user's password; empty if the user has no password. */
   readonly password: string
   /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
@@ -66,11 +72,11 @@ export interface UserDirectory {
 export interface AccessOptions {
   /** Returns the current users of the cluster. Default: there are no users. */
   readonly users?: () => UserDirectory
-  /** The cluster secret. It makes the tickets of one node valid on all nodes. */
+  /** The secret that all nodes share. Login tickets are signed with it, so a ticket of one node is valid on all. */
   readonly secret?: string
   /** The node option `accessKeySecret`, from which the secrets of access keys are derived. */
   readonly accessKeySecret?: string | undefined
-  /** A token for clients within this process. */
+  /** A token that grants all permissions, for SDK clients within the node's own process. */
   readonly ownToken?: string | undefined
   /** Receives the audit log. Default: no audit log. */
   readonly logger?: Logger
@@ -135,7 +141,7 @@ export class Access {
     if (known !== undefined) return known
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.rejectLogin(credentials, address)
-    // An unknown user takes as long as a known one, so that timing does not reveal which users exist.
+    // Check against a dummy hash if the user has no password or is unknown, so that timing does not reveal who exists.
     const stored = this.#users.get(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
@@ -144,14 +150,17 @@ export class Access {
     return { name, kind: 'user', proof: stored }
   }
 
-  /** Authenticates synchronously. Undefined for invalid credentials, and for a password that has to be hashed. */
+  /**
+   * Authenticates by a token or a login ticket, which needs no slow hash. Returns undefined for invalid credentials,
+   * and for a password without a valid ticket, which only `authenticate` can check.
+   */
   authenticateSync({ token, user, password, ticket }: Credentials): User | undefined {
     if (token !== undefined && this.#ownToken !== undefined && timingSafeEqual(this.#ownToken, digest(token))) {
       return tokenHolder
     }
     if (this.isOpen) return anybody
     if (user !== undefined || password !== undefined) return this.#withTicket(user ?? '', ticket)
-    // White space around a token comes from a file or an environment variable.
+    // Ignore white space around a token, which a file or an environment variable often adds.
     const text = token?.trim() ?? ''
     if (text === '') return undefined
     const presented = digest(text)
@@ -170,7 +179,8 @@ export class Access {
       this.#failureLog?.add(loggedName(user), address || undefined, 'password')
       return new MeshError('Unauthorized', 'the user or the password is not accepted')
     }
-    // Browsers first connect without credentials, to find out whether any are needed.
+    // A login without credentials is not logged, since browsers first connect that way to find out whether any are
+    // needed.
     if (token !== undefined) this.#failureLog?.add('unknown', address || undefined, 'token')
     const problem =
       token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
@@ -241,12 +251,12 @@ export class Access {
     if (logger !== undefined) logAudit(logger, { by: user.name || user.kind, ...entry })
   }
 
-  /** Hashes a new password, for the Raft log. */
+  /** Hashes a new password for storage in the replicated state. It waits in the same queue as password checks. */
   hashPassword(password: string, address = ''): Promise<string> {
     return this.#logins.enqueue(address, () => hashPassword(password))
   }
 
-  /** Digests a new token, for the Raft log. */
+  /** Returns the digest under which the replicated state stores a new token. */
   digestToken(token: string): string {
     // White space around a token is ignored at login.
     return digestToken(token.trim())
@@ -275,7 +285,10 @@ export class Access {
     return isValid ? { name, kind: 'user', proof } : undefined
   }
 
-  /** Forging a ticket takes both the stored hash (which checkpoints contain) and the cluster secret. */
+  /**
+   * Computes a user's login ticket. Forging one takes both the password's stored hash, which checkpoints contain, and
+   * the cluster secret.
+   */
   #signature(name: string, proof: string): string {
     return createHmac('sha256', `${this.#options.secret ?? ''}\n${proof}`)
       .update(name)

@@ -14,7 +14,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 
-/** The number of failed logins that cause no backoff, since people mistype. */
+/** The backoff begins after this many failed logins of a user from one address. Earlier ones may be typing errors. */
 const FREE_FAILURES = 3
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 2_000
@@ -28,7 +28,7 @@ const GUESSERS_MAX = 10_000
  */
 const WAITING_PER_GUESSER_MAX = 4
 const WAITING_PER_ADDRESS_MAX = 256
-/** The maximum number of attempts that share one check. */
+/** The maximum number of concurrent logins with the same user, address and password, which share one password check. */
 const ATTEMPTS_PER_GUESS_MAX = 10_000
 
 interface Guess {
@@ -40,7 +40,7 @@ interface Guesser {
   failures: number
   /** The queued password checks of this user and address, by the fingerprint of the password. */
   readonly waiting: Map<unknown, Guess>
-  /** End of the backoff. */
+  /** The time before which no further password of this user and address is checked. */
   untilMs: number
 }
 
@@ -57,8 +57,9 @@ export class LoginThrottle {
   }
 
   /**
-   * Resolves with the result of `check`. Rejects with MeshError Overloaded if too many attempts are queued. Attempts
-   * with the same `fingerprint` must have checks with the same result.
+   * Runs the password `check` of a login after any backoff, and resolves with its result. Concurrent attempts of this
+   * user and address with the same `fingerprint`, which identifies the password, share one check. Rejects with
+   * MeshError Overloaded if too many attempts are queued.
    */
   async attempt(
     user: string,
@@ -69,8 +70,8 @@ export class LoginThrottle {
     const guesser = this.#guesser(`${address} ${user}`)
     const { waiting } = guesser
     const known = waiting.get(fingerprint)
-    // At the limit, queued passwords are rejected too. Otherwise rejections would reveal, at no cost, which passwords
-    // are queued.
+    // At the limit, reject even a password that could share a queued check. Otherwise an attacker could test at no cost
+    // whether a guess equals the password of a waiting login.
     if (waiting.size >= WAITING_PER_GUESSER_MAX || known?.attempts === ATTEMPTS_PER_GUESS_MAX) {
       throw tooMany(`of the user '${user}' from this address`)
     }
@@ -133,7 +134,7 @@ export class LoginThrottle {
     this.#isBusy = false
   }
 
-  /** Round robin: the address that is served moves to the end. */
+  /** Takes the next queued work. Addresses are served round robin: the one that is served moves to the end. */
   #next(): (() => Promise<unknown>) | undefined {
     for (const [address, queue] of this.#queues) {
       const work = queue.shift()

@@ -14,26 +14,29 @@ export const DIGEST_SALT_BYTES = 4
 const HASH_BYTES = 32
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024
 
-/** A hash that matches no password. */
+/**
+ * A well-formed hash that matches no password. Logins of unknown users are checked against it, to take equally long.
+ */
 export const unmatchableHash = `$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`
 
-/** A fast hash from another system: the digest of the salt, followed by the password in UTF-8. */
+/** A password hash imported from another system: one fast digest over the salt and then the password in UTF-8. */
 export interface SaltedDigest {
   readonly algorithm: 'sha256' | 'sha512'
-  /** `DIGEST_SALT_BYTES` long. */
+  /** The salt that precedes the password in the digest. It has `DIGEST_SALT_BYTES` bytes. */
   readonly salt: Uint8Array
   readonly digest: Uint8Array
 }
 
 /** Hashes a password with scrypt. The result has the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
 export function hashPassword(password: string, salt: Uint8Array = randomBytes(SALT_BYTES)): Promise<string> {
-  // One letter can have several Unicode forms, and keyboards differ in which one they produce.
+  // Normalize the password, because one letter can have several Unicode forms, and keyboards differ in which they type.
   return storedForm('scrypt', password.normalize('NFKC'), salt)
 }
 
 /**
- * Hashes the digest with scrypt, so that the password stays valid and is as costly to guess as any other. The result
- * has the form `$scrypt-sha256$ln=14,r=8,p=5$salt$hash`, and is always the same for one user and digest.
+ * Converts a password hash imported from another system to a stored hash, by hashing it again with scrypt. So the
+ * password stays valid and is as costly to guess as any other. The result has the form
+ * `$scrypt-sha256$ln=14,r=8,p=5$salt$hash`, and is always the same for one user and digest.
  */
 export function wrapDigest(user: string, salted: SaltedDigest): Promise<string> {
   // A digest of the user's name pads the short salt. Padding derived from the password's digest would let an attacker

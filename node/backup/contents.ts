@@ -14,8 +14,8 @@ import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from '.
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
 /**
- * The log of the new cluster begins at a multiple of this number, and at least this many entries above the backup's
- * index.
+ * The log of a restored cluster begins at a multiple of this number, and at least this many entries above the backup's
+ * index. So its message ids do not repeat those that the old cluster assigned after the backup.
  */
 const INDEXES_APART = 2 ** 30
 
@@ -23,9 +23,12 @@ export interface BackupContents {
   readonly info: BackupInfo
   /** The membership of the cluster that was backed up. */
   readonly membership: Membership
-  /** A hash of the checksums of all records. */
+  /**
+   * A hash of the checksums of all records, which identifies the backup. A restore derives the new cluster's ids from
+   * it.
+   */
   readonly hash: Hash
-  /** Undefined if the cluster used a machine version that this release does not support. */
+  /** The state in the backup. Undefined if the cluster used a machine version that this release does not support. */
   readonly state: BackupState | undefined
 }
 
@@ -43,7 +46,7 @@ export interface BackupState {
   readonly lostMessages: number
 }
 
-/** The fields about streams in the reports of a verification and of a restore. */
+/** Counts the streams and their messages, for the report of a verification or a restore. Empty if there are none. */
 export function streamCountsOf(machine: Machine): { streams?: number; streamMessages?: number } {
   if (machine.streams.count === 0) return {}
   const streamMessages = machine.streams
@@ -52,7 +55,10 @@ export function streamCountsOf(machine: Machine): { streams?: number; streamMess
   return { streams: machine.streams.count, streamMessages }
 }
 
-/** Rejects with BackupFileError, or the errors of the stream. */
+/**
+ * Reads and verifies a whole backup, rebuilds its state, and counts the messages' entries and pages that it lacks.
+ * Rejects with BackupFileError, or with an error of the input stream.
+ */
 export async function readContents(stream: BackupStream, group: number): Promise<BackupContents> {
   const { name } = stream
   const reader = new CheckpointReader()

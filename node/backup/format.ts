@@ -11,8 +11,8 @@ import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
 /**
- * The newest format. It adds the pages of segments. A backup without segments is written in format 1, so that older
- * releases can read it.
+ * The newest version of the backup format, which adds the pages of stream segments. A backup without segments is
+ * written in format 1, so that older releases can read it.
  */
 export const BACKUP_FORMAT = 2
 export const HEAD_BYTES = 12
@@ -35,12 +35,12 @@ export const RecordType = {
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
-/** The content of the first record. */
+/** The metadata of a backup, which is the first record of its file. */
 export interface BackupInfo {
   /** The index and term of the checkpoint, which holds the state of the cluster right after that log entry. */
   readonly index: number
   readonly term: number
-  /** The active membership, in base64. */
+  /** The cluster's encoded Raft membership at the time of the checkpoint, in base64. */
   readonly membership: string
   readonly chunks: number
   /** When the backup was made, by the wall clock, milliseconds. */

@@ -2,14 +2,17 @@
 import type { PageRange } from '../streams/page.ts'
 import { encodePagesBody, encodeRecordHead, RecordType } from './format.ts'
 
-/** A part ends after the record that exceeds this size. Even with the largest record it fits into a frame. */
+/**
+ * A part of a backup ends after the record that exceeds this size. Even with the largest record, it fits into one frame
+ * of the client protocol.
+ */
 const PART_BYTES = 1536 * 1024
 
 /** The maximum number of segment pages in one record. */
 export const RECORD_PAGES_MAX = 128
 
 export class Part {
-  /** Number of the next record. */
+  /** The number of the next record within the whole backup. It seeds that record's checksum. */
   record: number
   readonly #parts: Uint8Array[] = []
   #size = 0

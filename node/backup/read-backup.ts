@@ -26,14 +26,17 @@ export class BackupFileError extends Error {
 export interface BackupStream {
   /** The name of the backup in error messages. */
   readonly name: string
-  /** The bytes, in parts of any size. A part must not change later. */
+  /** The bytes of the backup, in buffers of any size. The producer must not reuse a buffer after it has yielded it. */
   readonly parts: AsyncIterable<Uint8Array>
 }
 
 /** A record whose checksum was verified. The checksums of all records together identify the file's contents. */
 export type CheckedRecord = BackupRecord & { readonly body: Buffer; readonly checksum: Buffer }
 
-/** Throws BackupFileError, or the errors of the stream. */
+/**
+ * Yields the records of a backup after verifying their checksums. Throws BackupFileError if the backup is damaged,
+ * truncated or of an unknown format, and passes on errors of the input stream.
+ */
 export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator<CheckedRecord> {
   const bytes = new ByteReader(parts)
   try {

@@ -18,8 +18,8 @@ const NAMES_SHOWN_MAX = 5
 const PARTS = ['boot', 'boot.new', 'store', 'wal', 'streams']
 
 /**
- * Calls `fill` with a folder for scratch files. The directory becomes usable if `fill` resolves, and is put back into
- * its previous state if `fill` rejects.
+ * Runs `fill`, which writes a node's files into the empty data directory, under a lock and with a folder for scratch
+ * files. A node can start on the directory once `fill` has resolved. If `fill` rejects, its files are removed.
  */
 export async function fillDirectory<T>(
   { dataDir, files, openStore }: Pick<StorageOptions, 'dataDir' | 'files' | 'openStore'>,
@@ -32,7 +32,7 @@ export async function fillDirectory<T>(
   const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), { recursive: true, force: true })))
   const release = async () => {
     await files.syncDirectory(dataDir)
-    // If the disk is full, this write fails. The key is then deleted with the folder.
+    // Delete the marker of an unfinished restore. If that fails on a full disk, it is deleted with the folder below.
     await lock.write({ deletes: [BEGUN] }).catch(() => {})
     await rm(scratch, { recursive: true, force: true })
     await files.syncDirectory(dataDir)

@@ -24,16 +24,16 @@ import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from '.
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
 
-/** Length of one read, bytes. */
+/** How many bytes of the backup file are read at a time. */
 const READ_BYTES = 1024 * 1024
-/** Bytes of entries that are written together. */
+/** The restored log entries are written to the node's storage in batches of about this many bytes. */
 const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
 
 export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> {
   /** The path of a file or a pipe, or the bytes of the backup. */
   readonly file: string | AsyncIterable<Uint8Array>
-  /** The member whose directory is made. */
+  /** The id of the member whose data directory is restored. */
   readonly id: string
   /** All members of the new cluster with their addresses. */
   readonly cluster: Readonly<Record<string, string>>
@@ -63,7 +63,10 @@ export interface RestoreReport {
   readonly missingEntries?: number
   /** The number of stream segment pages that are missing from the backup. Absent if there are none. */
   readonly missingPages?: number
-  /** Number of messages of streams that a single node had lost before it wrote them to a segment. Absent if there are none. */
+  /**
+   * The number of stream messages that the backed-up cluster had already lost: it had only one node, and they were
+   * damaged in the log before they reached a stream segment. Absent if there are none.
+   */
   readonly lostMessages?: number
 }
 
@@ -81,7 +84,9 @@ interface OpenBackup {
   close(): Promise<void>
 }
 
-/** Rejects with MeshError, BackupFileError, or the errors of the storage. */
+/**
+ * Creates the data directory of one member from a backup. Rejects with MeshError, BackupFileError or a storage error.
+ */
 export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   const { cluster, file, id } = options
   if (!Object.hasOwn(cluster, id)) {
@@ -118,9 +123,9 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
 }
 
 /**
- * A restore reads the backup twice, since a member's files contain its incarnation id, which is derived from the whole
- * backup. So a stream is first copied into the folder `scratch`. The file stays open, because the next backup may
- * overwrite its path.
+ * Opens a backup so that it can be read twice. A restore needs that, since a member's files contain its incarnation id,
+ * which is derived from the whole backup. A pipe or stream is therefore first copied into the folder `scratch`. A file
+ * is opened only once, because the next backup may replace it at its path.
  */
 async function openBackup(source: RestoreOptions['file'], scratch: string): Promise<OpenBackup> {
   const isPath = typeof source === 'string'
@@ -147,8 +152,9 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
   }
   const { machine } = state
   const index = machine.appliedIndex
-  // Release 0.2.0 restores the same file without some of the non-durable queues. So these queues change the hash, and
-  // members that 0.2.0 has restored are not mistaken for members of this cluster.
+  // Release 0.2.0 drops some non-durable queues when it restores the same file. So if there are such queues, change the
+  // hash from which the cluster id is derived. A member that 0.2.0 has restored is then not mistaken for a member of
+  // this cluster.
   if (machine.queues.names().some((name) => !machine.queues.statsWithoutBindings(name)!.durable))
     hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -217,7 +223,7 @@ async function keepBodies(
   let bytes = 0
   let writing = Promise.resolve()
   const write = async () => {
-    // The next entries are read while these are written.
+    // Wait only for the previous batch, so that the next entries are read while this batch is written.
     await writing
     writing = log.retain(batch)
     // Prevents an unhandled rejection. The error is thrown where the write is awaited: before the next write, or at the

@@ -21,11 +21,11 @@ import type { PageStore } from '../streams/page-store.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, encodeRecordHead, RecordType } from './format.ts'
 import { Part, RECORD_PAGES_MAX } from './part.ts'
 
-/** How long the checkpoint outlives the last query, milliseconds. */
+/** How long the checkpoint of a running backup is kept after the client's last request for a part, milliseconds. */
 const PIN_MS = 60_000
-/** The maximum number of queues in one page of definitions. */
+/** The maximum number of queues in one response when the cluster's definitions are exported. */
 const QUEUES_MAX = 1_000
-/** The time after which a query is answered even if there is no data yet, milliseconds. */
+/** A request for a part of a backup is answered after about this time even if the part is not full, milliseconds. */
 const ANSWER_MS = 2_000
 
 export interface BackupSourceOptions {
@@ -56,7 +56,7 @@ interface Pin {
 
 export class BackupSource {
   readonly #options: BackupSourceOptions
-  /** The pinned checkpoints by log index. Backups that begin at the same time share a checkpoint. */
+  /** The checkpoints that are kept for running backups, by log index. Backups that begin together share one. */
   readonly #pins = new Map<LogIndex, Pin>()
   readonly #stop = new AbortController()
   #cancelTimer: (() => void) | undefined
@@ -77,7 +77,9 @@ export class BackupSource {
     this.#pins.clear()
   }
 
-  /** Returns a page of the definitions, without messages. */
+  /**
+   * Returns one page of the cluster's definitions, such as queues and their settings, for an export without messages.
+   */
   definitions(user: User, after: string): Definitions {
     this.#options.access.require(user, 'admin')
     return this.#options.machine.definitions(after, QUEUES_MAX)
@@ -99,8 +101,8 @@ export class BackupSource {
   }
 
   /**
-   * Makes a checkpoint that covers `index`. If that takes longer than one query may, the answer is empty and the client
-   * asks again.
+   * Returns the first part of a backup, after making a checkpoint that covers `index`. If that takes longer than
+   * `ANSWER_MS`, the part is empty and the client asks again.
    */
   async #begin(index: LogIndex): Promise<BackupPart> {
     const { checkpointer, clock, release, wallNow } = this.#options
@@ -111,7 +113,7 @@ export class BackupSource {
     const pin = isMade ? this.#pin(wallNow()) : undefined
     if (pin === undefined) return { bytes: new Uint8Array(0), next: { index } }
     const missing = await this.#options.entries.missing(pin.references, pin.info.mark.index)
-    // Entries of streams that no member has are left out, as lost pages are.
+    // A log entry with stream messages that no member has does not block the backup: it is left out, like a lost page.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
     if (missing.length > lost.indexes.size) {
       const what = `this node lacks ${missing.length} log entries with messages, and fetches them from other nodes`
@@ -131,7 +133,7 @@ export class BackupSource {
     const { checkpoints, checkpointer, clock } = this.#options
     const { mark, references } = checkpointer.durable
     const info = checkpoints.current
-    // A new checkpoint is just replacing the current one, so the client must ask again.
+    // The store's current checkpoint differs from the durable one while a new one is committed. The client asks again.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
     const known = this.#pins.get(info.mark.index)
     if (known !== undefined) return known

@@ -1,8 +1,9 @@
 /**
- * The production clock: Node's monotonic timer behind Raft's clock port. Every part of a node except its sockets uses
- * this port.
+ * The production clock: Node's monotonic time and timers behind Raft's `Clock` interface. The components of a node get
+ * their clock as a parameter, so that tests can pass a virtual one.
  *
- * The wall clock is not used here. It only gives the timestamps of messages and the first value of boot ids; server.ts passes it on.
+ * This is not the wall clock. server.ts passes that to the core separately, for the timestamps of messages and the
+ * first value of boot ids.
  */
 import { performance } from 'node:perf_hooks'
 import type { Clock } from '../../raft/index.ts'
@@ -13,7 +14,8 @@ export const systemClock: Clock = {
     const timer = setTimeout(callback, ms)
     return () => clearTimeout(timer)
   },
-  // The check phase follows the poll phase, so all I/O events of this event-loop turn are handled before the callback.
+  // `setImmediate` runs after Node's poll phase, so all I/O events of this event-loop turn are handled before the
+  // callback.
   defer: (callback) => void setImmediate(callback),
 }
 
@@ -29,7 +31,7 @@ export const backgroundClock: Clock = {
   },
 }
 
-/** A clock with the extensions of the virtual clock of tests. Every other clock satisfies this type too. */
+/** Raft's `Clock` with optional extensions for the virtual clock of tests. Every `Clock` satisfies this type. */
 export interface NodeClock extends Clock {
   /** A virtual clock may postpone a `periodic` timer while nothing else happens. */
   setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
@@ -45,7 +47,7 @@ export interface NodeClock extends Clock {
 export function every(clock: NodeClock, ms: number, callback: () => void): () => void {
   const untilNext = () => {
     const restMs = ms - (clock.now() % ms)
-    // A timer may fire a moment early.
+    // A timer may fire just before its multiple of `ms`. Skip to the following multiple then, or it would fire twice.
     return restMs < ms / 2 ? restMs + ms : restMs
   }
   const tick = () => {

@@ -1,7 +1,9 @@
 /** Splits long work into time slices, so that the event loop can run other work in between. */
 import type { Clock } from '../../raft/index.ts'
 
-/** Items per slice. This many queues take less than a millisecond. */
+/**
+ * How many items `inSlices` visits before it yields to the event loop. That many queues take less than a millisecond.
+ */
 const SLICE = 500
 
 /** Resolves after the event loop has handled its pending events. */
@@ -33,7 +35,7 @@ export async function runInSlices<T>(clock: Pick<Clock, 'defer'>, work: Generato
   }
 }
 
-/** Like `runInSlices`, for steps that are much shorter than a time slice. */
+/** Runs a generator of very short steps to its result. It yields to the event loop only when a time slice is over. */
 export async function runInTimeSlices<T>(
   clock: Pick<Clock, 'defer' | 'now'>,
   work: Generator<undefined, T>,
@@ -52,8 +54,9 @@ export async function runInTimeSlices<T>(
 export const SLICE_MS = 3
 
 /**
- * Limits background work by time. A row count would not limit it: code that runs only every few seconds is often not
- * JIT-compiled, and a busy machine is several times slower than an idle one.
+ * Tells background work when it has run for `SLICE_MS` and must yield to the event loop. A count of items would not
+ * bound the time: code that runs only every few seconds is often not JIT-compiled, and a busy machine is several times
+ * slower than an idle one.
  */
 export class TimeSlice {
   readonly #clock: Pick<Clock, 'now'>

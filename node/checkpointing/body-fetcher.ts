@@ -1,6 +1,7 @@
 /**
- * Fetches entries by index from one peer after the other, and stores them as retained entries. Committed entries are
- * the same everywhere, so any peer that holds one can serve it.
+ * Fetches log entries by index from one peer after the other. It stores them as retained entries, which are kept beside
+ * the log for the message bodies in them. Committed entries are the same everywhere, so any peer that holds one can
+ * serve it.
  *
  * Bounded: at most PULLS_MAX answers are in flight or being written, however many entries are wanted.
  */
@@ -11,12 +12,12 @@ import type { FetchClient } from './fetch-client.ts'
 
 const PULLS_MAX = 3
 
-/** A peer that leaves a query unanswered this many times is skipped for the rest of the round. */
+/** A peer that leaves a query unanswered this many times gets no further query during the current call of `fetch`. */
 const TRIES_MAX = 3
 
 export interface BodyFetcherOptions {
   readonly client: FetchClient
-  /** Resolves when the entries are synced. */
+  /** Stores fetched entries beside the log, and resolves when they are synced to disk. */
   readonly retain: (entries: readonly Entry[]) => Promise<void>
 }
 
@@ -28,8 +29,8 @@ export class BodyFetcher {
   }
 
   /**
-   * Runs one round: queries each peer for the entries that are still wanted. Resolves with the indexes that no peer
-   * returned. Rejects when the disk fails.
+   * Fetches and stores the wanted log entries, asking each peer in turn for those that are still missing. Resolves with
+   * the indexes that no peer returned. Rejects when the disk fails.
    */
   async fetch(wanted: Iterable<LogIndex>, peers: readonly string[], signal: AbortSignal): Promise<LogIndex[]> {
     let left = [...wanted].sort((a, b) => a - b)
@@ -40,7 +41,7 @@ export class BodyFetcher {
     return left
   }
 
-  /** Resolves with the indexes that this peer does not hold, or did not answer for. */
+  /** Fetches and stores log entries from one peer. Resolves with the indexes that it lacks, or did not answer for. */
   async #fetchFrom(peer: string, wanted: readonly LogIndex[], signal: AbortSignal): Promise<LogIndex[]> {
     const queue = new Batches(wanted)
     const left: LogIndex[] = []

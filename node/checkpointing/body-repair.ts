@@ -12,7 +12,7 @@ import type { BodyFetcher } from './body-fetcher.ts'
 import type { LostEntries } from './lost-entries.ts'
 import type { CheckpointingBasics } from './ports.ts'
 
-/** Backoff between two rounds while bodies are still missing, milliseconds. */
+/** The bounds of the backoff between two attempts to fetch missing log entries from the peers, milliseconds. */
 const BACKOFF_MS_MIN = 200
 const BACKOFF_MS_MAX = 10_000
 
@@ -23,7 +23,7 @@ export interface BodyRepairOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
   /** The peers that are reachable now. */
   readonly peers: () => readonly string[]
-  /** Asks the other members about entries that no peer has returned. */
+  /** Asks the other members about log entries that no peer has returned, and resolves with those that all have lost. */
   readonly findLost?: (indexes: readonly LogIndex[], signal: AbortSignal) => Promise<LostEntries>
 }
 
@@ -32,7 +32,8 @@ interface Wanted {
   readonly waiters: (() => void)[]
   /**
    * Set once all members have answered that they do not have the entry: the highest index that any of them had applied.
-   * The entry is still requested from peers.
+   * The loss is certain only when this node has applied that far too (see `isLost`). The entry is still requested from
+   * peers.
    */
   lostAsOf?: LogIndex
 }
@@ -49,17 +50,17 @@ export class BodyRepair {
     this.#options = options
   }
 
-  /** Bodies that are missing now. */
+  /** The number of log entries with message bodies that this node has lost and not yet fetched again. */
   get missing(): number {
     return this.#wanted.size
   }
 
-  /** Bodies that were repaired since the process started. */
+  /** The number of lost log entries that were fetched again from peers since the process started. */
   get repaired(): number {
     return this.#repaired
   }
 
-  /** How many bodies have been missing for so long that perhaps no peer has them. */
+  /** The number of log entries that have been missing for so long that perhaps no peer has them. */
   get missingLong(): number {
     const nowMs = this.#options.clock.now()
     let count = 0
@@ -76,7 +77,7 @@ export class BodyRepair {
     return appliedIndex >= (this.#wanted.get(index)?.lostAsOf ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Fetches this entry. `done` is called when the entry is held, or when no message refers to it any more. */
+  /** Starts to fetch a lost log entry from peers. `done` is called when it is stored here, or is no longer needed. */
   want(index: LogIndex, done?: () => void): void {
     let wanted = this.#wanted.get(index)
     if (wanted === undefined) {
@@ -132,7 +133,8 @@ export class BodyRepair {
       await this.#pause(backoffMs)
       backoffMs = repaired.length > 0 ? BACKOFF_MS_MIN : Math.min(2 * backoffMs, BACKOFF_MS_MAX)
     }
-    // No await separates this line from the loop's last check, so `want` cannot add an entry in between.
+    // No await separates this line from the loop's last check. Otherwise `want` could add an entry in between, see the
+    // loop as still running, and nobody would fetch that entry.
     this.#running = false
   }
 

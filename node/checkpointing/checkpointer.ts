@@ -61,9 +61,9 @@ const QUIET_MS = 60_000
 const LOW_SPACE_MS = 5_000
 
 /**
- * Shifts the point at which each node makes its first checkpoint (see `firstShareOf`). It is the inverse of the golden
- * ratio: few of its multiples are near a whole number, so the checkpoints of two nodes rarely coincide, even after
- * several crashes.
+ * The offset, in units of their spacing, by which `firstShareOf` shifts the points at which the members make their
+ * first checkpoints. It is the inverse of the golden ratio: few of its multiples are near a whole number, so the
+ * checkpoints of two nodes rarely coincide, even after several crashes.
  */
 const SHARE_OFFSET = 0.618
 
@@ -76,7 +76,7 @@ type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): Referenc
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
-  /** Entries that the checkpoint found at startup refers to. Ignored if there was none. */
+  /** The log entries that hold the messages of the checkpoint found at startup. Ignored if there was no checkpoint. */
   readonly references: References
   /** Captures the machine's present state. No entry is applied until that is done. */
   readonly capture: () => Promise<CapturedState>
@@ -109,7 +109,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly onMade: () => void
 }
 
-/** The durable checkpoint, and the entries that it refers to. Both change together. */
+/** The newest checkpoint that is synced to disk, and the log entries that hold its messages. Both change together. */
 export interface DurableCheckpoint {
   /** The index, term and membership at which the checkpoint was made. Undefined if there is no checkpoint yet. */
   readonly mark: SnapshotMark | undefined
@@ -149,7 +149,10 @@ export class Checkpointer {
   /** Whether the current checkpoint is damaged. If so, a new one is made even if no entry was applied since. */
   #isDamaged = false
   #running: Promise<void> | undefined
-  /** The compaction that is waiting to run, if any. With `keepsLog` it frees space without dropping more of the log. */
+  /**
+   * The compaction that is waiting to run, if any. With `keepsLog`, the log keeps its first index, and only older
+   * entries that no message needs any more are deleted.
+   */
   #uncompacted: { readonly keepsLog: boolean } | undefined
   #isCompacting = false
   #isStopped = false
@@ -157,7 +160,7 @@ export class Checkpointer {
   #suspensions = 0
   /** When the last checkpoint was begun. */
   #startedMs = Number.NEGATIVE_INFINITY
-  /** When `reclaimSpace` was last called, and when it last freed space. */
+  /** When the disk was last reported as nearly full (`#shortMs`), and when `reclaimSpace` last acted on that. */
   #shortMs = Number.NEGATIVE_INFINITY
   #reclaimedMs = Number.NEGATIVE_INFINITY
   #stopPolling: (() => void) | undefined
@@ -177,8 +180,8 @@ export class Checkpointer {
   }
 
   /**
-   * The newest checkpoint that is durable, with the entries that it refers to. It may lag behind the store's current
-   * checkpoint, which becomes current in memory first.
+   * The newest checkpoint that is synced to disk, with the log entries that hold its messages. It may be older than the
+   * store's `current` checkpoint, which changes in memory before the change is synced.
    */
   get durable(): DurableCheckpoint {
     return this.#durable
@@ -213,7 +216,8 @@ export class Checkpointer {
     // Do not shorten the log here, because it is not known yet how much of it the peers still need.
     if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
     this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
-      // This timer may fire on all nodes at the same time. So a busy node waits until enough log has accumulated.
+      // This timer may fire on all nodes at once. So a node whose log growth has just triggered a checkpoint skips it,
+      // which keeps the checkpoints of busy nodes at different times.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
       if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
     })
@@ -243,14 +247,15 @@ export class Checkpointer {
         )
       }
       this.#start()
-      // The running checkpoint may be older than `index`, and none runs while an install is written.
+      // Check again after this wait: the running checkpoint may be older than `index`, and none starts during an
+      // install.
       await (this.#running ?? new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve)))
     }
   }
 
   /**
-   * Starts a checkpoint when a stalled seal of a stream no longer blocks checkpoints. One may have been abandoned
-   * meanwhile, and the durable one may refer to segment files that were removed.
+   * Starts a checkpoint. Called when a failed or stalled seal of a stream has stopped blocking checkpoints. A
+   * checkpoint may have been abandoned meanwhile, and the durable one may refer to segment files that were removed.
    */
   catchUp(): void {
     this.#start()
@@ -341,7 +346,7 @@ export class Checkpointer {
       .catch(this.#options.onFatal)
       .finally(() => {
         this.#running = undefined
-        // The next checkpoint may have become due meanwhile. If the traffic has ended, no entry would start it.
+        // Start the next checkpoint if it became due while this one was written. If traffic has ended, no entry would.
         if (this.#stats.made > made && this.#bytes >= this.#dueBytes) this.#start()
       })
   }
@@ -411,8 +416,8 @@ export class Checkpointer {
   }
 
   /**
-   * Starts a compaction. It is throttled and may take long. Meanwhile only the compaction for the newest checkpoint is
-   * queued.
+   * Starts a compaction of the log, or queues it if one is running, which is throttled and may take long. A later
+   * request replaces the queued one.
    */
   #compact(wanted: { readonly keepsLog: boolean }): void {
     this.#uncompacted = wanted
@@ -420,7 +425,7 @@ export class Checkpointer {
     this.#isCompacting = true
     this.#compactAll()
       .catch((error: unknown) => {
-        // A closed log rejects the compaction.
+        // An error after a stop is not fatal: the log has been closed, and so rejects the compaction.
         if (!this.#isStopped) this.#options.onFatal(error)
       })
       .finally(() => {
@@ -460,11 +465,11 @@ export class Checkpointer {
   #firstIndex(mark: SnapshotMark): LogIndex {
     const { driver, pins, trailingLogBytesMax } = this.#options
     const { appliedIndex, firstIndex, peers, persistedIndex } = driver.status()
-    // The checkpoint's index is not a safe bound. If replication caught up just before an install ended, the
-    // installed checkpoint may be ahead of the entries that are applied and synced here.
+    // Never drop entries beyond those that are applied and synced here. The checkpoint may be ahead of them, if
+    // replication caught up just before the install of that checkpoint ended.
     const behind = Math.min(mark.index, appliedIndex, persistedIndex) + 1
-    // No log is kept for a peer that gets an install. While the disk is nearly full, none is kept for an unresponsive
-    // peer either.
+    // Keep log entries only for followers that catch up from the log, not for those that are sent a checkpoint. While
+    // the disk is nearly full, also keep none for a follower that does not respond (mode `probe`).
     const followers = peers.filter(({ mode }) => mode === 'replicate' || (mode === 'probe' && !this.#isShort))
     const nextIndexes = followers.map(({ matchIndex }) => matchIndex + 1)
     const byDefault = this.#isShort ? behind : (this.#trailing.startOf(TRAILING_BYTES) ?? behind)

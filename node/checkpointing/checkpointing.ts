@@ -42,9 +42,9 @@ export interface CheckpointingOptions
   readonly driver: RaftDriver
   /** Replaces the machine's state and everything that is derived from it. */
   readonly restore: (mark: SnapshotMark, restored: RestoredState) => void
-  /** Entries that the checkpoint found at startup refers to. */
+  /** The log entries that hold the messages of the checkpoint found at startup, if there was one. */
   readonly references: References | undefined
-  /** Ids of the nodes whose addresses this one has. */
+  /** The ids of the other nodes for which this node has an address. */
   readonly peers: readonly string[]
   /** Whether this node is the only member. */
   readonly isAlone: () => boolean
@@ -71,9 +71,11 @@ export interface CheckpointingStatus {
 }
 
 export class Checkpointing implements CheckpointKeeper, FetchInbox {
-  /** Entries for deliveries: from memory, from the log, from the retained entries, or from a peer. */
+  /**
+   * Reads the log entries whose messages are to be delivered: from memory, from disk, or from a peer if they are lost.
+   */
   readonly entries: EntrySource
-  /** Sends queries to peers. */
+  /** Requests checkpoint chunks, log entries and segment pages from peers, and retries until they answer. */
   readonly client: FetchClient
   readonly #options: CheckpointingOptions
   readonly #source: InstallSource
@@ -161,7 +163,10 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#pinnedByReaders = pinned
   }
 
-  /** Asks the other members which of these missing entries of a checkpoint are lost. */
+  /**
+   * Asks the other members about log entries that this node lacks. Resolves with those that hold stream messages and
+   * that no member has.
+   */
   findLost(missing: readonly LogIndex[], references: References, signal: AbortSignal): Promise<LostEntries> {
     const { driver, own } = this.#options
     return findLost(this.client, otherMembers(driver.status().membership, own), missing, references, signal)
@@ -175,7 +180,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     return [this.#checkpointer.references, ...this.#pinned()].flatMap(({ segments = [] }) => segments)
   }
 
-  /** Makes checkpoints. A backup is made from one. */
+  /** The component that makes this node's checkpoints. A backup uses it to get a checkpoint of the present state. */
   get checkpointer(): Pick<Checkpointer, 'durable' | 'reach' | 'catchUp'> {
     return this.#checkpointer
   }
@@ -272,9 +277,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Returns those of the entries that this node cannot supply to a peer: applied entries that it needs but has lost,
-   * and, while it installs a checkpoint, missing entries that it has not applied. It will not get those through the
-   * log.
+   * Answers a peer that asks which of these log entries this node has lost. Those are the applied entries that it needs
+   * but lacks. While it installs a checkpoint, they also include missing entries that it has not applied, since it will
+   * not get those through the log.
    */
   async #missing(indexes: readonly LogIndex[]): Promise<LogIndex[]> {
     const { driver, log } = this.#options
@@ -307,8 +312,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   #recover(index: LogIndex, done: (isHeld: boolean) => void): void {
     if (this.#isObsolete(index)) return done(false)
     if (!this.#options.isAlone()) return this.#repair.want(index, () => done(true))
-    // No other node ever had this entry. The queue continues without it, and its message is retried at each visibility
-    // timeout.
+    // A single-node cluster has no peer to fetch the entry from. Record it as missing, and fail the read. The queue
+    // continues without its message, which is retried at each visibility timeout.
     this.#repair.want(index)
     done(false)
   }

@@ -1,6 +1,6 @@
 /**
- * Determines for compactions which messages of an entry are needed: those that some checkpoint in use refers to. All
- * others were settled or dropped in the committed history.
+ * Lets a compaction or a backup remove single messages from a log entry. It keeps those that some checkpoint in use
+ * refers to. All others were settled or dropped in the committed history.
  */
 
 import type { LogIndex } from '../../raft/index.ts'
@@ -8,9 +8,10 @@ import { compactEntry, LiveMessages, normalizeRanges, type Range } from '../mach
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
- * Returns the object with which a compaction removes unneeded messages from retained entries. Returns undefined if a
- * checkpoint in use lists only entries and not single messages. That is so with machine version 3, and until a node
- * makes its own first checkpoint after a start or an install.
+ * Returns the object that removes from old log entries the messages which none of the `live` checkpoints refers to.
+ * Returns undefined, so that entries stay whole, if one of these checkpoints lists only entries and not single
+ * messages. That is so with machine version 3, and until a node makes its own first checkpoint after a start or an
+ * install.
  */
 export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefined {
   const all: LiveMessages[] = []

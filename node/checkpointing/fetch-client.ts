@@ -1,8 +1,8 @@
 /**
- * Requests chunks and entries from peers, and retries each query until it is answered. The mesh may drop a query or its
- * answer, and a peer without capacity for an answer does not respond.
+ * Requests checkpoint chunks, log entries and segment pages from peers, and retries each query until it is answered.
+ * The mesh may drop a query or its answer, and a peer without capacity for an answer does not respond.
  *
- * A query gets at most one answer. installer.ts and body-fetcher.ts decide what to fetch.
+ * A query gets at most one answer. The callers, such as installer.ts and body-fetcher.ts, decide what to fetch.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { FetchAnswer, FetchQuery, FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
@@ -13,14 +13,14 @@ export const FETCH_RESEND_MS = 1_000
 export interface FetchClientOptions {
   readonly clock: Clock
   readonly random: () => number
-  /** Returns false when no link to that peer is available. */
+  /** Sends a request to a peer. Returns false when no link to that peer is available. */
   readonly send: (to: string, request: FetchRequest) => boolean
 }
 
 interface PendingQuery {
   readonly peer: string
   readonly what: FetchQuery['what']
-  /** Attempts since the peer's last answer to any query. */
+  /** How often this query was sent since the peer last answered any query. */
   tries: number
   readonly settle: (answer: FetchAnswer | undefined) => void
 }

@@ -19,7 +19,7 @@ import type { CheckpointingBasics, CheckpointStore, EntryStore, References, Segm
 /** How long a checkpoint that a peer is fetching is kept after that peer's last query, milliseconds. */
 export const PIN_MS = 15_000
 
-/** Queries of one peer that are answered at a time. */
+/** The most queries of one peer that are served concurrently. Further ones are dropped, and the peer retries them. */
 const SERVES_MAX = 4
 
 export interface InstallSourceOptions extends CheckpointingBasics {
@@ -29,9 +29,11 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly references: () => References
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
   readonly appliedIndex: () => LogIndex
-  /** Resolves with those of the entries that this node has lost. Without it, the node reports none. */
+  /**
+   * Resolves with those of the log entries that this node has lost. If the option is absent, peers are told of none.
+   */
   readonly missing?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
-  /** Drops the answer when there is no link to the peer, or its send buffer is full. The peer retries. */
+  /** Sends an answer to a peer. Drops it if there is no link or its send buffer is full; the peer then retries. */
   readonly send: (to: string, response: FetchResponse) => void
   /** Called when a chunk of the current checkpoint is damaged, which makes the checkpoint unusable. */
   readonly onDamaged: (error: Error) => void
@@ -48,7 +50,7 @@ export class InstallSource {
   readonly #options: InstallSourceOptions
   /** The checkpoint that each peer is fetching, by peer id. It is kept even if a newer checkpoint replaces it. */
   readonly #pins = new Map<string, Pin>()
-  /** Queries in progress, by peer. */
+  /** The number of queries that are being served, by the id of the peer. */
   readonly #serving = new Map<string, number>()
   #cancelTimer: (() => void) | undefined
 
@@ -182,7 +184,7 @@ export class InstallSource {
     return { what: 'entries', covered, entries: found }
   }
 
-  /** Reads applied entries only. Entries above them are not known to be committed here. */
+  /** Reads log entries for a peer, but only applied ones, since later entries are not known to be committed. */
   async #read(from: LogIndex, bytesMax: number): Promise<Entry[]> {
     const { appliedIndex, entries } = this.#options
     const through = appliedIndex()

@@ -26,7 +26,7 @@ const PULLS_MAX = 3
 /** A checkpoint that could not be fetched is not requested again for this long, milliseconds. */
 const RETRY_MS = 1_000
 
-/** A state that was read from chunks and is not active yet. */
+/** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
   readonly references: References
   /** Replaces the machine's state with this one. */
@@ -54,8 +54,8 @@ export interface InstallerOptions extends CheckpointingBasics {
   /** The peers to ask for message bodies that the leader does not have. */
   readonly peers: () => readonly string[]
   /**
-   * Finds the entries with stream messages that no member has. The install completes without these entries, and then
-   * reports them.
+   * `find` returns the log entries with stream messages that no member has. The install completes without them, and
+   * then passes them to `report`, so that they are tracked as missing.
    */
   readonly lost?: {
     find(
@@ -110,8 +110,9 @@ export class Installer {
   }
 
   /**
-   * Starts to install the checkpoint that the leader offers. The leader repeats its offer until then. While an install
-   * runs, further offers of the same leader are only noted, and an offer of another leader aborts it.
+   * Starts to install the checkpoint that the leader offers. The leader repeats its offer until the install is done.
+   * Meanwhile a further offer of the same leader only updates `newestIndex`, and one of another leader aborts the
+   * install.
    */
   offer(offer: InstallOffer): void {
     if (this.#stopped) return
@@ -174,14 +175,18 @@ export class Installer {
       checkpointer.installed()
       this.#options.lost?.report(install.lost ?? [])
     } finally {
-      // Pending queries would otherwise be retried forever, perhaps to a leader that is gone.
+      // Cancel the install's pending queries, which would otherwise be retried forever, perhaps to a leader that is
+      // gone.
       controller.abort()
       this.#staged = undefined
       resume()
     }
   }
 
-  /** Fetches the whole checkpoint with all its bodies, and stages it; undefined if that fails. */
+  /**
+   * Fetches the leader's checkpoint with its message bodies and stream segments, and returns its decoded state. Returns
+   * undefined if the install has failed, was aborted, or has become unnecessary.
+   */
   async #fetch(install: Install, writer: CheckpointWriter): Promise<StagedState | undefined> {
     const { offer, controller } = install
     const reader = this.#options.read()
@@ -200,8 +205,8 @@ export class Installer {
   }
 
   /**
-   * Fetches the chunks. They are read and staged in order, regardless of the order of the answers. Returns false when
-   * the install was aborted.
+   * Fetches the chunks of the leader's checkpoint, several at a time, and decodes and writes them in order. Returns
+   * false if the install was aborted, the leader no longer has the checkpoint, or a chunk cannot be decoded.
    */
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
     const { client } = this.#options

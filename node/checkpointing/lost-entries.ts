@@ -1,7 +1,8 @@
 /**
- * Finds the entries with messages of streams that no member has. As for a page of a segment, every other member must have
- * answered that it does not have the entry either. That verdict is not stored. Readers, backups and installs then pass
- * over the entry, which might otherwise block them for good: the tail of a slow stream is never sealed.
+ * Finds the log entries with stream messages that are lost on all members. An entry counts as lost only if every other
+ * member has answered that it lacks the entry too, and that result is not stored. Readers, backups and installs then
+ * skip the entry. It might otherwise block them forever, because the tail of a slow stream is never sealed and so keeps
+ * referring to the entry.
  */
 import type { LogIndex, Membership } from '../../raft/index.ts'
 import { FETCH_INDEXES_MAX } from '../peers/fetch-codec.ts'

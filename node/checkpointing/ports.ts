@@ -9,10 +9,10 @@ import type { Checkpoints } from '../storage/store/checkpoints.ts'
 
 export type CheckpointStore = Pick<Checkpoints, 'current' | 'begin' | 'readChunk' | 'pin'>
 
-/** The entries that this node holds: those of its log, and retained ones. */
+/** The log entries that this node has on disk: those of its log, and older ones retained for their message bodies. */
 export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'retain'>
 
-/** Where the bodies of a checkpoint's messages are: in these entries, and in the segments of its streams. */
+/** The log entries and stream segments that hold the bodies of a checkpoint's messages. */
 export type References = LiveEntries & {
   readonly segments?: readonly StreamSegment[]
   /** The subset of the referenced entries that contain messages of streams or stores. */
@@ -55,7 +55,7 @@ export interface SegmentKeeper {
   answer(query: PagesQuery): Promise<FetchAnswer>
 }
 
-/** Options that all parts get. */
+/** The options that all components of checkpointing share. */
 export interface CheckpointingBasics {
   readonly clock: Clock
   readonly logger: Logger

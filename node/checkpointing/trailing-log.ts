@@ -1,6 +1,7 @@
 /**
- * Estimates the index at which a log suffix of a given size begins. It keeps a few samples of the applied entries, not
- * one for each. Entries that an earlier process has applied are unknown, and count as far away.
+ * Tells how far back the last N bytes of the applied log reach, so that a compaction can keep that much for lagging
+ * peers. It keeps samples of the applied entries, not a record for each. It knows no entries from before the process
+ * started, and so never returns their indexes.
  *
  * Bounded: SAMPLES_MAX samples, however much is applied.
  */
@@ -14,7 +15,9 @@ const SAMPLES_MAX = 128
 
 export class TrailingLog {
   readonly #sampleBytes: number
-  /** Each sample has an index, and the bytes that were applied before it. Both increase. */
+  /**
+   * Samples of applied log entries, oldest first: the entry's index, and the total bytes that were applied before it.
+   */
   #samples: { readonly index: LogIndex; readonly before: number }[] = []
   #total = 0
 
@@ -23,7 +26,7 @@ export class TrailingLog {
     this.#sampleBytes = Math.max(1, Math.floor((2 * bytesMax) / SAMPLES_MAX))
   }
 
-  /** Called for every applied entry, in order. */
+  /** Counts the size of an applied log entry, and samples its index at intervals. Call it for every entry, in order. */
   applied(index: LogIndex, bytes: number): void {
     const last = this.#samples[this.#samples.length - 1]
     if (last === undefined || this.#total - last.before >= this.#sampleBytes) this.#sample(index)
@@ -35,7 +38,7 @@ export class TrailingLog {
     if (this.#samples.length > SAMPLES_MAX) this.#samples = this.#samples.slice(SAMPLES_MAX / 4)
   }
 
-  /** Called when another log has replaced this one. Its earlier entries are unknown. */
+  /** Forgets all samples. Called when an installed checkpoint has replaced the log that they describe. */
   clear(): void {
     this.#samples = []
   }

@@ -73,7 +73,7 @@ Examples:
     .addHelpText('after', example('meshmq completion words -- queue pu'))
   addSessionOptions(words).action(async (typed: string[], options: SessionOptions) => {
     for (const [word, meaning] of await wordsAfter(program, typed, options)) await printLine(`${word}\t${meaning}`)
-    // The shell waits for this process, which may still be trying to connect.
+    // Exit at once, because the shell waits for this process, which may still be trying to connect.
     process.exit()
   })
 }

@@ -42,7 +42,9 @@ export class ConnectionLogin {
     this.#startTimer()
   }
 
-  /** Undefined until the first command that needs the cluster. */
+  /**
+   * The SDK client of the login. Undefined until the client authenticates, or sends a command that needs the cluster.
+   */
   get raw(): RawClient | undefined {
     return this.#raw
   }
@@ -51,7 +53,7 @@ export class ConnectionLogin {
     return this.#raw === undefined && !(this.#isLoopback && this.#host.access.isOpen)
   }
 
-  /** Rejects with an error reply if the login fails. The previous login then stays in effect. */
+  /** Logs the connection in. Rejects with an error reply if that fails, and any previous login then stays in effect. */
   async authenticate(user: string, password: string, name: string): Promise<void> {
     const attempt = this.#connect({ user, password, isAnonymous: false }, name, wrongPassword)
     this.#attempt = attempt.catch(() => {})
@@ -68,7 +70,7 @@ export class ConnectionLogin {
     await this.#closeClient()
   }
 
-  /** Call it when the connection has ended. */
+  /** Closes the SDK client and cancels the login timeout. Call it when the connection has ended. */
   async dispose(): Promise<void> {
     this.#cancelTimer()
     await this.#closeClient()

@@ -21,10 +21,10 @@ import {
 import { convertMessage } from '../shared/body.ts'
 import { jsonOf } from '../shared/json.ts'
 
-/** Alternating names and values. */
+/** The fields of a hash or of a stream entry, as alternating names and values. */
 export type Fields = readonly Uint8Array[]
 
-/** The name of the only field of an entry whose body is not an object. */
+/** The field name under which Redis clients see the whole body of a stream message that is not an object. */
 const BODY = Buffer.from('body')
 
 export function messageOfString(value: Uint8Array): Uint8Array {
@@ -33,7 +33,7 @@ export function messageOfString(value: Uint8Array): Uint8Array {
   return message.subarray(0, writeString(message, 1, value, isText(value)))
 }
 
-/** Encodes the items of `fields` from the index `first` on. */
+/** Encodes the fields of a hash or a stream entry as a message. The items of `fields` before `first` are skipped. */
 export function messageOfFields(fields: Fields, first = 0): Uint8Array {
   const count = fields.length - first
   let [size, isMap] = [1 + HEADER_BYTES_MAX, true]
@@ -91,7 +91,7 @@ export function hashOf(message: Uint8Array): Fields | undefined {
   }
 }
 
-/** The fields of an entry of a stream. */
+/** Returns a message as the fields of a Redis stream entry. A body that is not an object becomes the field `body`. */
 export function fieldsOf(message: Uint8Array): Fields {
   return hashOf(message) ?? [BODY, stringOf(message)]
 }

@@ -16,7 +16,7 @@ const PREFIX = /^db([1-9]|1[0-5])\./
 const EMPTY = '%ee'
 const SURROGATE = 0xdc00
 
-/** Throws an error reply if the name would be too long. */
+/** Converts a Redis key to its name in the cluster. Throws an error reply if the name would be too long. */
 export function nameOf(key: Buffer, database: number): string {
   const escaped = key.length > limits.nameBytesMax ? undefined : escapeBytes(key, Math.sign(database))
   const name = database > 0 ? `db${database}.${escaped}` : escaped?.replace(PREFIX, 'db$1%2E')
@@ -26,7 +26,7 @@ export function nameOf(key: Buffer, database: number): string {
   )
 }
 
-/** Converts the name of a Redis group or a consumer, which belongs to no database. */
+/** Converts the name of a Redis group or consumer to its name in the cluster, which has no database prefix. */
 export function labelOf(bytes: Buffer): string {
   return nameOf(bytes, 0)
 }

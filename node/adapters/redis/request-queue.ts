@@ -21,7 +21,7 @@ export class RequestQueue {
     return this.#requests.size === 0 && this.#blankBytes === 0
   }
 
-  /** No further request should be parsed. */
+  /** Whether the waiting requests exceed the queue's size limit, so that the connection should stop parsing input. */
   get isFull(): boolean {
     return this.#bytes + this.#blankBytes > BYTES_MAX
   }
@@ -50,7 +50,6 @@ export class RequestQueue {
     return requests
   }
 
-  /** Removes the leading requests. */
   remove(count: number): void {
     for (let i = 0; i < count; i++) this.#bytes -= sizeOf(this.#requests.shift()!)
     this.#blankBytes = 0

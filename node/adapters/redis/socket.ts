@@ -27,7 +27,7 @@ interface Options extends FramedSocketCallbacks<Frame> {
   readonly backlogs: MemoryBudget
   /** How long a client with a full backlog has to read its replies. */
   readonly timeoutMs: number
-  /** The backlog is full, and the connection must close. */
+  /** Called when the client's unparsed input has exceeded its limit. The connection must then close. */
   overflowed(reason: string): void
 }
 
@@ -62,7 +62,9 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     if (stall !== undefined) this.readOn()
   }
 
-  /** Resumes parsing if the reader is held. */
+  /**
+   * Resumes parsing the client's input, if parsing has stopped at a request that the connection could not accept yet.
+   */
   readOn(): void {
     if (!this.reader.isHeld) return
     super.pause('held')
@@ -70,7 +72,10 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     this.#controlFlow()
   }
 
-  /** Unsent replies do not pause reading here, since the connection runs no request while it is congested. */
+  /**
+   * Does nothing. The base class pauses reading when too many replies are unsent, which is unnecessary here: a Redis
+   * connection runs no request while its client is not reading replies.
+   */
   override pause(): void {}
 
   override end(): void {
@@ -78,7 +83,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     super.end()
   }
 
-  /** Returns the backlog's bytes to the node's budget, and stops counting further input. */
+  /** Returns the bytes of unparsed input to the node's memory budget, and stops counting further input. */
   release(): void {
     this.#isEnded = true
     this.#cancelTimer?.()
@@ -105,7 +110,8 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
         : `more requests than fit into the node's ${backlogs.bytesMax} bytes`
     if (this.#stall === 'blocked') overflowed(`a client has sent ${excess} behind a blocked command`)
     else {
-      // A client with a full backlog gets time to read its replies. If it is only slow, backpressure is enough.
+      // The client's unparsed input is at its limit because it does not read its replies. Close the connection only
+      // after a timeout, since backpressure is enough for a client that is merely slow.
       const reason = `a client has sent ${excess} without reading its replies`
       this.#cancelTimer ??= systemClock.setTimer(timeoutMs, () => overflowed(reason))
     }

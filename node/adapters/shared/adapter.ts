@@ -31,7 +31,7 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   readonly schemes: { readonly plain: string; readonly tls: string }
   /** The protocol's usual port. `meshmq dev` gives it to its first node. */
   readonly defaultPort: number
-  /** `meshmq dev` opens the port without a flag. New adapters leave this unset. */
+  /** Whether `meshmq dev` opens this adapter's port even without the adapter's flag. New adapters leave this unset. */
   readonly isDevDefault?: boolean
   /** Validates the fields of the node option other than `listen`. All of them are optional. */
   readonly options?: OptionChecks
@@ -41,7 +41,7 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   load(): Promise<{ createHandler(host: AdapterHost<Options>): ProtocolHandler }>
 }
 
-/** Adapters by name. */
+/** The definitions of adapters, by the name that each has as a node option and in flags. */
 export type AdapterList = Readonly<Record<string, Adapter>>
 
 /** The node options that a list of adapters adds. */
@@ -62,11 +62,14 @@ export interface Cluster {
   catchUp(): Promise<void>
   /** The address that each node last advertised for the protocol, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
-  /** Proposes this node's address once, without retrying. An empty address withdraws it. Needs machine version 5. */
+  /**
+   * Proposes to record the address at which this node serves the protocol, once and without retrying. An empty address
+   * withdraws the record. Needs machine version 5.
+   */
   advertise(protocol: string, address: string): void
 }
 
-/** The node's part in the coordination of Kafka groups. */
+/** Passes the heartbeats of Kafka group members to the cluster, and notifies the Kafka adapter of changes to groups. */
 export interface Coordinator {
   /** Records a heartbeat of a Kafka group's member. The node reports the heartbeats to the cluster at intervals. */
   hear(member: number): void
@@ -135,9 +138,9 @@ export interface ConnectionRejection {
   readonly message: string
 }
 
-/** The protocol-specific half of a server. */
+/** The part of an adapter's server that speaks the protocol. The node's `TcpServer` passes accepted sockets to it. */
 export interface ProtocolHandler {
-  /** Called once the port is open. */
+  /** Called once the adapter's port is open, with the address on which it listens. */
   start?(address: HostPort): void
   /** Takes over an accepted connection, after its TLS handshake if it has one. Must handle the socket's errors. */
   serve(socket: Socket): void

@@ -1,4 +1,4 @@
-/** Converts a message that an SDK client published for the clients of other protocols, whose bodies are bytes. */
+/** Converts a message from an SDK client into the form that clients of other protocols need: a body of bytes. */
 import { decodeBody, decodeMessage, type MessageProperties } from '../../../wire/message/message.ts'
 import { jsonOf } from './json.ts'
 import { largeJsonOf } from './large-json.ts'
@@ -8,11 +8,14 @@ export interface ConvertedMessage {
   readonly body: Uint8Array
   /** The content type that follows from the conversion. Undefined for bytes, whose type only the publisher knows. */
   readonly bodyType: string | undefined
-  /** As the publisher set them. */
+  /** The message's properties, such as its headers, as the publisher set them. */
   readonly properties: MessageProperties
 }
 
-/** Never throws: a message that cannot be decoded yields its encoded bytes and no properties. */
+/**
+ * Decodes a message and converts its body to bytes. Never throws: a message that cannot be decoded yields its encoded
+ * bytes and no properties.
+ */
 export function convertMessage(message: Uint8Array): ConvertedMessage {
   let encoded = message
   try {

@@ -1,8 +1,8 @@
 /** The node's services for an adapter whose clients send and receive broadcasts. They check no permissions. */
 
 /**
- * A channel is a topic of the SDK. Shard channels (Redis's SSUBSCRIBE) are a separate namespace that no pattern
- * matches.
+ * What a broadcast listener subscribes to: one channel (a topic of the SDK), all channels that match a pattern, or a
+ * shard channel. Shard channels (Redis's SSUBSCRIBE) are a separate namespace that no pattern matches.
  */
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
 
@@ -17,7 +17,7 @@ export interface Broadcasts {
     /** The client's user, or empty. Each user may use only a share of the node's listeners and patterns. */
     readonly user: string
     readonly matches?: ((channel: string) => boolean) | undefined
-    /** Returns false if the listener may not read the channel. */
+    /** Passes a broadcast to the listener. Returns false if the listener may not read the channel. */
     deliver(channel: string, message: Uint8Array): boolean
     /** Reports that up to `count` broadcasts from another node have not arrived at this node. */
     missed(count: number): void

@@ -16,23 +16,22 @@ const CLOSE_MS = 1_000
 
 /** Splits received bytes into frames. `push` and `resume` throw if the bytes are malformed. */
 export interface FrameDecoder {
-  /** The frame handler has returned false, and that frame waits for `resume`. */
+  /** Whether decoding is suspended because the frame handler returned false. `resume` offers that frame again. */
   readonly isHeld: boolean
   push(chunk: Uint8Array): void
-  /** Continues with the held frame, if there is one. */
+  /** Resumes decoding, starting with the frame that the frame handler has postponed, if there is one. */
   resume(): void
 }
 
 /** Buffers encoded frames until the next flush. */
 export interface FrameEncoder {
-  /** The buffered bytes. */
   readonly size: number
   /** Returns the buffered bytes and empties the buffer. */
   take(): readonly Uint8Array[]
 }
 
 export interface FramedSocketCallbacks<Frame extends unknown[]> {
-  /** To postpone the frame, pause the socket and return false. */
+  /** Handles a decoded frame and returns true. To get the frame again later, pause the socket and return false. */
   onFrame(...frame: Frame): boolean
   /** The decoder or `onFrame` has thrown. All further input is discarded. */
   failed(error: unknown): void
@@ -44,7 +43,10 @@ export interface FramedSocketCallbacks<Frame extends unknown[]> {
   closed(): void
 }
 
-/** A subclass adds the protocol's send methods, which write to `writer` and call `scheduleFlush`. */
+/**
+ * Decodes a client socket's input into frames, and batches its output. A subclass adds the protocol's send methods,
+ * which write to `writer` and call `scheduleFlush`.
+ */
 export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, Writer extends FrameEncoder> {
   protected readonly reader: Reader
   protected readonly writer: Writer
@@ -73,7 +75,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     surviveWriteErrors(socket, () => this.#disconnect())
     socket.on('data', this.#receive)
     socket.on('drain', () => this.#drained())
-    // A close event always follows an error.
+    // Socket errors need no handling here, because a close event always follows an error.
     socket.on('error', () => {})
     socket.once('close', () => this.#socketClosed())
   }
@@ -101,7 +103,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#drains.push(callback)
   }
 
-  /** Stops reading until `resume` has been called for every reason. */
+  /** Pauses reading from the socket for this reason. Reading continues once `resume` was called for every reason. */
   pause(reason: string): void {
     this.#pauses.add(reason)
     this.#socket.pause()
@@ -114,7 +116,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#closeIfRead()
   }
 
-  /** Clears all reasons to pause. */
+  /** Resumes reading from the socket, whatever the reasons for which it was paused. */
   resumeAll(): void {
     for (const reason of this.#pauses) this.resume(reason)
   }

@@ -41,7 +41,7 @@ export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | '
   readonly hasCapacity: () => boolean
 }
 
-/** Returns the servers by adapter name. They are not started yet. */
+/** Creates a TCP server for each enabled adapter, and returns them by adapter name. They are not started yet. */
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
   const { certificates, config, hasCapacity } = node
   const services = adapterServicesOf(node)
@@ -85,7 +85,7 @@ async function logIn(
   { limitsOutput = false } = {},
 ): Promise<Client> {
   const remote = limitsOutput ? unbuffered(socket.remoteAddress) : remoteOf(socket)
-  // A node that has not caught up may not know the cluster's users yet.
+  // Wait before checking the login, because a node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
   return node.connect({ ...credentialsOf(node.access, login, remote.address), name, ...CLIENT_SETTINGS }, remote)
 }

@@ -1,7 +1,7 @@
 /** Encodes SDK values as JSON, for the clients of other protocols. */
 import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
 
-/** A value without a JSON representation becomes `null`. */
+/** Encodes a value as JSON, with bytes in base64. A value without a JSON representation becomes `null`. */
 export function jsonOf(value: unknown): string {
   return JSON.stringify(value, replace) ?? 'null'
 }

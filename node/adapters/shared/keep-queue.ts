@@ -32,7 +32,7 @@ export async function keepQueue(
   view: SessionView,
   queue: string,
 ): Promise<boolean> {
-  // A queue with the settings of a protocol was declared before, and needs no log entry.
+  // A queue that has the setting `protocol` was declared explicitly before, so no command is needed to mark it.
   if (view.queueInfo(queue)?.protocol !== undefined) return true
   try {
     await client.command({ type: 'configureQueue', queue, settings: {}, ifProtocol: null })

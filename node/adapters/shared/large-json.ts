@@ -6,7 +6,7 @@ import { decodeBody } from '../../../wire/message/message.ts'
 import { argumentAt, headerEnd, Token, tokenEnd, typeAt } from '../../../wire/values/tokens.ts'
 import { jsonOf } from './json.ts'
 
-/** Shorter bodies are decoded, which is faster for most of them. */
+/** A body up to this size is decoded and then encoded as JSON, which is usually faster than direct conversion. */
 const DECODED_BYTES_MAX = 256 * 1024
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -70,7 +70,7 @@ class Converter {
     this.#ascii(isMap ? '}' : ']')
   }
 
-  /** Converts the string that was just skipped. `start` is the offset of its header. */
+  /** Appends the MessagePack string between the offset `start` and the read position to the JSON output. */
   #string(start: number): void {
     const first = headerEnd(this.#body, start)
     this.#reserve(this.#at - first + 2)
@@ -85,7 +85,7 @@ class Converter {
     this.#length = to
   }
 
-  /** Converts the value that was just skipped. */
+  /** Decodes the MessagePack value between `start` and the read position, and appends it to the JSON output. */
   #decoded(start: number): void {
     const value = decodeBody(this.#body.subarray(start, this.#at))
     const text = typeof value === 'number' || typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)

@@ -6,13 +6,13 @@ export interface Login {
   readonly user: string
   /** A password or a token. */
   readonly password: string
-  /** The protocol's clients send this login when they have no credentials configured. */
+  /** Whether this is the login that the protocol's clients send when they have no credentials configured. */
   readonly isAnonymous: boolean
 }
 
 /**
- * The password may be a token: one of the node's tokens with any user name, or one of the named user's own. Throws
- * MeshError `Unauthorized`.
+ * Converts a protocol's login to SDK credentials. The password may be a token: one of the node's tokens with any user
+ * name, or one of the named user's own. Throws MeshError `Unauthorized`.
  *
  * A cluster without users and tokens accepts only anonymous logins, because clients expect a wrong password to be
  * rejected. It accepts them only from loopback.

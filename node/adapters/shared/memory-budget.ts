@@ -12,7 +12,10 @@ export class MemoryBudget {
     this.bytesMax = bytesMax
   }
 
-  /** An unused budget accepts any size, so that a body above the limit does not wait forever. */
+  /**
+   * Whether this many more bytes stay within the limit. An unused budget accepts any size, so that a body above the
+   * limit does not wait forever.
+   */
   fits(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= this.bytesMax
   }

@@ -4,8 +4,8 @@ import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../..
 
 export interface RedisServices {
   /**
-   * From `begin` until `end` or the next `begin`, the messages in the session's results stay on disk, even if they are
-   * removed from their lists or streams.
+   * Keeps messages on disk while a reply is built from them. From `begin` until `end` or the next `begin`, the messages
+   * in the session's pipeline results stay, even if they are removed from their lists or streams.
    */
   readonly pins: { begin(session: number): void; end(session: number): void }
   /** Runs read-only transactions with the session's permissions. Returns undefined if the session has ended. */
@@ -17,8 +17,8 @@ export interface RedisServices {
    */
   resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined>
   /**
-   * Returns the transaction with the ids of sealed entries that `needs` asks for. `attempt` counts the earlier calls
-   * for this transaction.
+   * Looks up the ids of sealed stream entries that `needs` asks for, which the state machine cannot read itself, and
+   * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction.
    */
   withIds(transaction: RedisTransaction, needs: readonly Need[], attempt: number): Promise<RedisTransaction>
   /**
@@ -27,7 +27,8 @@ export interface RedisServices {
    */
   messagesAt(logRanges: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
   /**
-   * Reads the entries of each range of a stream, from the log or from segments. Otherwise it works like `messagesAt`.
+   * Reads the Redis entries in each of these stream ranges, from the log or from stream segments. Pinning, `onBytes`
+   * and errors are as for `messagesAt`.
    */
   entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
   /**

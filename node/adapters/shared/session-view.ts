@@ -1,6 +1,6 @@
 /**
- * Reads from the node's replica, by full names. The replica has applied every command whose result the adapter has, but
- * may lag behind other nodes.
+ * The interfaces through which adapters read the node's replica. They take the cluster's full names, not those of a
+ * protocol. The replica has applied every command whose result the adapter has, but may lag behind other nodes.
  */
 import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
@@ -21,7 +21,10 @@ export interface ReplicaBinding {
   readonly from: { readonly name: string }
   readonly key: string
   readonly arguments: string
-  /** A queue, a stream or an exchange. With `isAbsent` the binding is suspended, and routes nothing. */
+  /**
+   * The queue, stream or exchange to which the binding routes. `isAbsent` means that this target does not exist at
+   * present, so the binding is suspended and routes nothing.
+   */
   readonly to: { readonly name: string; readonly isAbsent?: boolean }
 }
 
@@ -29,7 +32,7 @@ export interface ReplicaBinding {
 export interface PublicFacts {
   /** The machine version in force. */
   readonly version: number
-  /** The prefixes of the virtual hosts. */
+  /** The prefixes that virtual hosts put before the names of their queues and exchanges. */
   readonly prefixes: ReadonlySet<string>
   /** An upper bound of the number of Redis's keys. */
   readonly keyCount: number
@@ -54,7 +57,7 @@ export interface SessionView {
   allows(member: ViewMember, name: string): boolean
 
   queueInfo(name: string): (QueueSettings & { readonly ready: number }) | undefined
-  /** Takes longer than `queueInfo`, since it counts the consumers. */
+  /** Returns a queue's statistics. This takes longer than `queueInfo`, since it counts the consumers. */
   queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
   /** The queues that are not exclusive, and whose names begin with the prefix. */
   sharedQueueNames(prefix: string): Promise<string[]>
@@ -87,7 +90,10 @@ export interface SessionView {
 
   // The five stream reads below may also reject with NotFound or OffsetGone, and with Overloaded while the node fetches
   // the messages from a peer.
-  /** With `wallMs`, the result includes each partition's first offset at or after that time. */
+  /**
+   * Describes a stream and its partitions. With `wallMs`, the result includes each partition's first offset at or after
+   * that time.
+   */
   streamInfo(stream: string, wallMs?: number): Promise<StreamInfo>
   /** Reads from all partitions, and waits up to the cursor's `waitMs` for messages. */
   readStream(stream: string, cursor: StreamCursor): Promise<CursorPage>
@@ -111,6 +117,9 @@ export interface SessionView {
   poppable(name: string): number | undefined
   /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
   unread(name: string, group: string): number | undefined
-  /** The ids of sealed entries that the transaction would be missing if it were applied now. */
+  /**
+   * Returns which ids of sealed stream entries a Redis transaction still has to carry if it were applied now. The state
+   * machine cannot read them from stream segments, so the sender must add them.
+   */
   needsOf(transaction: RedisTransaction): Need[]
 }

@@ -20,7 +20,7 @@ export interface TcpServerOptions {
   readonly adapter: Adapter
   readonly host: AdapterHost
   readonly listen: HostPort
-  /** Undefined: the node has no TLS. */
+  /** The node's TLS certificates, or undefined if it has no TLS. */
   readonly certificates: Certificates | undefined
   /** Whether the node can take one more client. The client's socket is already open at the call. */
   readonly hasCapacity: () => boolean

@@ -7,7 +7,10 @@ import type { Duplex } from 'node:stream'
 
 type Callback = (error?: Error | null) => void
 
-/** A failed write calls `failed` and is reported to the stream as successful. */
+/**
+ * Patches the socket so that a failed write calls `failed` and is reported to Node's stream as successful, which keeps
+ * the socket open for reading.
+ */
 export function surviveWriteErrors(socket: Duplex, failed: () => void): void {
   const guard =
     (callback: Callback): Callback =>

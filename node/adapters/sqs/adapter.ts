@@ -13,8 +13,8 @@ import { ResponseBudget } from './response-budget.ts'
 
 const LOG_INTERVAL_MS = 1_000
 /**
- * This is longer than clients keep an idle connection, so that no client sends a request into a connection that is
- * closing.
+ * How long an idle HTTP connection stays open. It is longer than clients keep one, so that no client sends a request
+ * into a connection that is closing.
  */
 const IDLE_TIMEOUT_MS = 120_000
 /** A client may pipeline its requests. Its connection is closed if more than this many are unanswered. */

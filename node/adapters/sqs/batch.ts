@@ -40,9 +40,9 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
 }
 
 /**
- * Starts all entries at once, in their order. If no entry succeeds and the cluster has failed one, the whole call fails
- * with the cluster's error, since clients retry only whole calls. An error with an unknown outcome takes precedence
- * over a refusal.
+ * Runs all entries of a batch request concurrently, started in their order, and lists them as successful or failed. If
+ * no entry succeeds and the cluster has failed one, the whole call fails with the cluster's error, since clients retry
+ * only whole calls. An error with an unknown outcome takes precedence over a refusal.
  */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],

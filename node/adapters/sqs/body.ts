@@ -4,7 +4,9 @@ import { backgroundClock } from '../../base/clock.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { AwsError } from './codec/errors.ts'
 
-/** Has room for messages of 1 MiB even if JSON escapes each of their bytes as six characters. */
+/**
+ * The size limit of a request body. It has room for 1 MiB of messages even if JSON escapes each byte as six characters.
+ */
 export const BODY_BYTES_MAX = 6 * 1024 * 1024 + 256 * 1024
 /** Bodies above this size count toward the node's memory budget. */
 const SMALL_BYTES_MAX = 64 * 1024

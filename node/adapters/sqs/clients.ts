@@ -8,8 +8,8 @@ import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError } from './codec/errors.ts'
 
 /**
- * A client is closed when it has had no request for one to two of these intervals. The interval is longer than the
- * longest poll.
+ * The interval at which idle SDK clients are closed: those that had no request during the whole last interval. It is
+ * longer than the longest long poll.
  */
 const IDLE_MS = 120_000
 /** The first machine version that has all commands which the adapter needs. */

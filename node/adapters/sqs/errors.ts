@@ -5,9 +5,9 @@ import { AwsError } from './codec/errors.ts'
 type Translation = readonly [type: string, status: number]
 
 const invalid: Translation = ['InvalidParameterValue', 400]
-/** Clients retry this error with backoff. */
+/** The SQS error for a full queue or an overloaded node. Clients retry it with backoff. */
 const throttled: Translation = ['RequestThrottled', 403]
-/** Clients retry this error too. The operation may have taken effect. */
+/** The SQS error for an unknown outcome, and for cluster errors without a translation. Clients retry it. */
 const unavailable: Translation = ['ServiceUnavailable', 503]
 
 const translations: Partial<Record<ErrorCode, Translation>> = {
@@ -23,7 +23,7 @@ const translations: Partial<Record<ErrorCode, Translation>> = {
   Overloaded: throttled,
 }
 
-/** Translates a thrown error. Returns undefined for an unexpected one, which is a bug of the adapter. */
+/** Converts a thrown error to an SQS error. Returns undefined for an unexpected one, which is a bug of the adapter. */
 export function awsErrorOf(error: unknown): AwsError | undefined {
   if (!(error instanceof MeshError)) return error instanceof AwsError ? error : undefined
   const [type, status] = (error.outcome === 'not-applied' ? translations[error.code] : undefined) ?? unavailable

@@ -18,7 +18,7 @@ export type ServiceName = 'sqs' | 'sns' | 'sts'
 
 interface Service {
   readonly operations: Readonly<Record<string, Operation>>
-  /** Translates a thrown error. Returns undefined for an unexpected one, which is a bug of the adapter. */
+  /** Converts a thrown error to this service's error. Returns undefined for an unexpected one, which is a bug. */
   readonly errorOf: (error: unknown) => AwsError | undefined
 }
 

@@ -13,7 +13,7 @@ import { readSignature, SignatureError, verifySignature } from './signature.ts'
 const DEFAULT_REGION = 'us-east-1'
 
 export interface Caller {
-  /** Undefined in an open cluster. */
+  /** The access key with which the request is signed. Undefined if the cluster needs no authentication. */
   readonly accessKeyId: string | undefined
   readonly user: string
   readonly region: string

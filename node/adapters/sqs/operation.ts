@@ -17,9 +17,9 @@ export interface Call {
   readonly client: RawClient
   /** What the caller may read from the replica. */
   readonly view: SessionView
-  /** Empty in an open cluster. */
+  /** The name of the caller's user. Empty if the cluster needs no authentication. */
   readonly user: string
-  /** The region of the signature. */
+  /** The AWS region that the request's signature names, or the default region. It appears in the returned ARNs. */
   readonly region: string
   /** The start of queue URLs: scheme and host. */
   readonly baseUrl: string
@@ -38,7 +38,7 @@ export interface Call {
 
 export interface Operation {
   readonly input: Fields
-  /** Undefined if the operation has no result. */
+  /** The shapes of the result's fields. Undefined if the operation has no result. */
   readonly output?: Fields
   /**
    * True if the operation need not wait for the local replica to catch up, because the cluster checks its command. All
@@ -48,7 +48,7 @@ export interface Operation {
   handle(call: Call, input: never): Promise<unknown> | unknown
 }
 
-/** Infers the types of the handler from the shapes. */
+/** Returns the definition of an operation unchanged. It lets TypeScript infer the handler's types from the shapes. */
 export function operation<Input extends Fields, Output extends Fields>(definition: {
   readonly input: Input
   readonly output?: Output
@@ -86,7 +86,10 @@ export function checkedId<T extends string | undefined>(name: string, value: T):
   throw invalidParameter(`Value ${quoted(value)} for parameter ${name} is invalid. ${rule}`)
 }
 
-/** Returns up to `most` of the sorted names after the token, and the token of the next page if there is one. */
+/**
+ * Returns one page of a listing: in sorted order, up to `most` of the names that follow the request's `NextToken`.
+ * `next` is the token for the following page, if there is one.
+ */
 export function pageOf(names: string[], token: string | undefined, most: number): { names: string[]; next?: string } {
   const after = Buffer.from(token ?? '', 'base64url').toString()
   if (Buffer.from(after).toString('base64url') !== (token ?? '')) throw invalidParameter('The NextToken is invalid.')

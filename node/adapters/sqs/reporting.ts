@@ -7,7 +7,10 @@ import type { Call } from './operation.ts'
 
 const publishes = new Set(['SendMessage', 'SendMessageBatch', 'Publish', 'PublishBatch'])
 
-/** The operations of which every failure is audited, each with the command that names it in the audit log. */
+/**
+ * The operations that change or delete something, each with its action name in the audit log. Every failure of these
+ * operations is audited.
+ */
 const changes: Readonly<Record<string, string>> = {
   DeleteQueue: 'deleteQueue',
   PurgeQueue: 'purgeQueue',

@@ -58,8 +58,8 @@ export class ResponseBudget {
     const { timeoutMs, onClosing } = this.#options
     for (const [response, { sinceMs, user: owner }] of this.#unread) {
       if (systemClock.now() - sinceMs < timeoutMs || this.#fits(user, bytes)) return
-      // A user can never hold more than half of the budget. If this user is at that limit, closing the responses of
-      // others would not help.
+      // Do not close another user's response if the requesting user would exceed half of the budget. No user may hold
+      // that much, so the new response would still not fit.
       if (owner !== user && 2 * (this.#bytesByUser.get(user)! + bytes) > this.#options.bytesMax) continue
       onClosing(response.req.socket.remoteAddress)
       response.destroy()

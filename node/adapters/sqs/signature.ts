@@ -34,9 +34,9 @@ export interface Signature {
   /** The day for which the signing key was derived: `YYYYMMDD`. */
   readonly scopeDate: string
   readonly signedAtMs: number
-  /** Undefined unless the request is a presigned URL. */
+  /** How long a presigned URL stays valid after it was signed. Undefined if the request is not a presigned URL. */
   readonly expiresSeconds: number | undefined
-  /** Lower-case names. */
+  /** The names of the headers that the signature covers, in lower case. */
   readonly signedHeaders: readonly string[]
   readonly digest: Uint8Array
 }
@@ -59,7 +59,10 @@ type Pair = readonly [name: string, value: string]
 /** A cache of the signing keys that have verified a request, by scope and secret. Deriving a key takes four HMACs. */
 const signingKeys = new Map<string, Buffer>()
 
-/** Returns undefined if the request is not signed. Throws SignatureError if its signature is malformed. */
+/**
+ * Parses the signature in a request's headers or query, without verifying it. Returns undefined if the request is not
+ * signed. Throws SignatureError if its signature is malformed.
+ */
 export function readSignature({ url, rawHeaders }: Omit<SignedRequest, 'body'>): Signature | undefined {
   const headers = headersOf(rawHeaders)
   const authorization = headers.get('authorization')
@@ -121,7 +124,8 @@ function signatureOf(
   if (credential.length > CREDENTIAL_CHARS_MAX) {
     throw incomplete(`the credential is longer than ${CREDENTIAL_CHARS_MAX} characters`)
   }
-  // A cluster without users accepts any key id, so the id may have slashes too.
+  // The credential is `KEY/DATE/REGION/SERVICE/aws4_request`. Split it from the end, because a cluster without users
+  // accepts any key id, even one with slashes.
   const parts = credential.split('/')
   const [scopeDate = '', region = '', service = '', terminator] = parts.splice(-4)
   if (parts.length === 0 || terminator !== TERMINATOR) {
@@ -200,7 +204,7 @@ function canonicalRequest({ method, url, rawHeaders, body }: SignedRequest, { si
   )
 }
 
-/** Returns the path without empty and dot segments. The escapes of the raw path are escaped once more. */
+/** Returns the URL's path as it is signed: without empty and dot segments, and percent-encoded a second time. */
 function canonicalPath(url: string): string {
   const [path = ''] = url.split('?', 1)
   const segments: string[] = []
@@ -238,7 +242,7 @@ function headersOf(rawHeaders: readonly string[]): Map<string, string> {
   return headers
 }
 
-/** The decoded parameters. A plus sign is a space, as it is for the code that reads their values. */
+/** Returns the decoded query parameters of a URL. A plus sign becomes a space, as it does in the form parser. */
 function queryOf(url: string): Pair[] {
   const start = url.indexOf('?')
   if (start < 0) return []

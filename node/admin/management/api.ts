@@ -13,8 +13,8 @@ import { ScanLimiter } from './scan-limiter.ts'
 import type { ManagedNode } from './source.ts'
 
 /**
- * The maximum number of polls for which a request waits until the node is ready. Together they last about as long as an
- * election.
+ * How many times a request checks whether the node has become ready, before it fails with 503. Together the checks last
+ * about as long as an election.
  */
 const READY_POLLS = 30
 const POLL_MS = 50

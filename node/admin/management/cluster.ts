@@ -21,7 +21,10 @@ interface Listener {
   readonly tls: boolean
 }
 
-/** A user without `observe` gets the totals of its own queues, and nothing about connections and nodes. */
+/**
+ * Serves `/api/overview`. A user without the permission `observe` gets the totals of its own queues, and nothing about
+ * connections and nodes.
+ */
 export async function overview(call: Call): Promise<object> {
   const { report, source } = call
   const view = new View(call)
@@ -75,7 +78,7 @@ export function listenersOf({ local, report, source: { hasTls: tls } }: Call): L
   return all.map(({ protocol, host, port }) => ({ node, protocol, ip_address: host, port, tls }))
 }
 
-/** The user's virtual hosts, or only the named one. */
+/** Serves `/api/vhosts`: a row with message totals for each of the user's virtual hosts, or only for the named one. */
 export async function virtualHosts(call: Call, only?: string): Promise<object[]> {
   const view = new View(call)
   if (only !== undefined) view.checkHost(only)
@@ -95,8 +98,8 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
 }
 
 /**
- * The members, or only the named one. Only this node's row has memory and disk usage, since a node does not know those
- * of the others.
+ * Serves `/api/nodes`: a row for each member, or only for the named one. Only this node's row has memory and disk
+ * usage, since a node does not know those of the others.
  */
 export function nodes(call: Call, only?: string): object[] {
   if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')

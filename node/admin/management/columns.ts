@@ -1,4 +1,7 @@
-/** The parameters `columns` and `sort` name fields by paths such as `message_stats.publish_details.rate`. */
+/**
+ * Selects fields of response rows. The query parameters `columns` and `sort` name them by paths such as
+ * `message_stats.publish_details.rate`.
+ */
 import { badRequest } from './errors.ts'
 
 /** The maximum length of the parameter `columns`. It is limited because the work for each row grows with it. */

@@ -16,7 +16,7 @@ export function badRequest(reason: string, error = 'bad_request'): ApiError {
   return new ApiError(400, { error, reason })
 }
 
-/** Wrong credentials. RabbitMQ spells this error with a z, and `notPermitted` with an s. */
+/** The error for wrong credentials. RabbitMQ spells it `not_authorized`, but a missing permission `not_authorised`. */
 export function notAuthenticated(reason = 'Not_Authorized'): ApiError {
   return new ApiError(401, { error: 'not_authorized', reason })
 }

@@ -63,7 +63,10 @@ function diskAlarm(node: string | undefined): object {
   return { node, resource: 'disk space' }
 }
 
-/** RabbitMQ's aliveness test used to send a message through a queue. This check only reads the state. */
+/**
+ * Passes if the node is in service, the user may use the virtual host, and publishers are not blocked. Unlike
+ * RabbitMQ's original aliveness test, it sends no message through a queue.
+ */
 export function aliveness(call: Call, vhost: string): object {
   inService(call)
   new View(call).checkHost(vhost)
@@ -94,7 +97,7 @@ export function portListener(call: Call, text: string): object {
   return { ...ok, port }
 }
 
-/** `names` is a comma-separated list of protocols. */
+/** Passes if this node listens for every protocol in the comma-separated list `names`. */
 export function protocolListener(call: Call, names: string): object {
   const protocols = listenersOf(call).map(({ protocol }) => protocol)
   const wanted = names.toLowerCase().split(',')

@@ -8,14 +8,15 @@ import type { ManagedNode } from './source.ts'
 
 const GUEST = 'guest'
 
-/** Rejects with ApiError. */
+/** Authenticates a request to the management API and returns its user. Rejects with ApiError. */
 export async function logIn(node: ManagedNode, request: IncomingMessage): Promise<User> {
   const { access, report, source } = node
   checkOrigin(node, request)
   const { token, user, password = '' } = credentialsOf(request.headers.authorization)
   if (token === undefined && user === undefined) throw notAuthenticated()
   const address = request.socket.remoteAddress
-  // Readiness is read first, because the node may catch up while the password is checked against outdated users.
+  // Read before the login whether the node knows all users. It may catch up during the password check, and a rejection
+  // by its outdated users would then be reported as final.
   const readiness = report.knowsUsers()
   try {
     const isAnonymous = user === GUEST && password === GUEST

@@ -16,7 +16,10 @@ const policyKeys = {
   maxBytes: 'max-length-bytes',
 } as const
 
-/** Returns a function that describes a queue, or returns undefined if the queue has been deleted meanwhile. */
+/**
+ * Returns a function that builds the API's row for a queue or stream. That function returns undefined if the queue has
+ * been deleted since it was listed.
+ */
 export function queueRows({ report, source }: Call): (queue: HostedQueue) => object | undefined {
   const { node, leader = node, members } = report.status()
   const voters = members.filter(({ role }) => role === 'voter')

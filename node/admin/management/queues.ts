@@ -21,7 +21,8 @@ export function showQueue(call: Call, vhost: string, name: string): object {
 }
 
 /**
- * As in RabbitMQ, only the parameter `page` turns pagination on, and the filter `name` applies only with pagination.
+ * Serves the list of queues. As in RabbitMQ, only the parameter `page` turns pagination on, and the filter `name`
+ * applies only with pagination.
  */
 export async function listQueues(call: Call, regexes: RegexFilter, vhost?: string): Promise<RowList> {
   const { query } = call
@@ -67,7 +68,7 @@ async function filtered(all: HostedQueue[], query: URLSearchParams, regexes: Reg
   return matches
 }
 
-/** Sorts by the field `sort`, then by virtual host and name. */
+/** Sorts queues by the field that the query parameter `sort` names, then by virtual host and name. */
 async function sorted(queues: HostedQueue[], query: URLSearchParams, describe: Describe): Promise<HostedQueue[]> {
   const path = query.get('sort')?.split('.')
   const direction = query.get('sort_reverse') === 'true' ? -1 : 1
@@ -84,7 +85,7 @@ async function sorted(queues: HostedQueue[], query: URLSearchParams, describe: D
   )
 }
 
-/** Numbers come before strings. */
+/** Compares two sort keys. Numbers come before strings. */
 function compare(a: Key, b: Key): number {
   if (typeof a !== typeof b) return typeof a === 'number' ? -1 : 1
   return a === b ? 0 : a < b ? -1 : 1

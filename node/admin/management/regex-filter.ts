@@ -13,7 +13,9 @@ const PATTERN_CHARS_MAX = 2_000
 const MATCH_MS = 3_000
 /** The number of names in one message to the worker thread. Copying this many takes about a millisecond. */
 const BATCH = 5_000
-/** An unused thread ends after this time, milliseconds. Autoscalers poll more often. */
+/**
+ * An unused worker thread ends after this time, milliseconds. Autoscalers poll more often, so they reuse the thread.
+ */
 const IDLE_MS = 60_000
 
 const program = `
@@ -38,7 +40,7 @@ export class RegexFilter {
     const matches: T[] = []
     let problem: string | undefined
     try {
-      // The pattern is checked even if there are no items.
+      // Send at least one batch, even an empty one, so that an invalid pattern is always reported.
       for (let at = 0; problem === undefined && (at === 0 || at < items.length); at += BATCH) {
         const batch = items.slice(at, at + BATCH)
         worker.postMessage({ pattern, names: batch.map(({ name }) => name) })
@@ -74,7 +76,7 @@ export class RegexFilter {
     }
   }
 
-  /** Keeps one thread for the next request. */
+  /** Keeps the worker thread for the next request, or terminates it if another thread is idle already. */
   #release(worker: Worker): void {
     if (this.#idle !== undefined) return void worker.terminate()
     worker.unref()

@@ -9,7 +9,10 @@ const JSON_TYPE = 'application/json'
 /** The connection of a client that reads nothing of a list for this long is closed, milliseconds. */
 const STALL_MS = 10_000
 
-/** A list whose rows are computed as they are sent. With `page`, the rows become the `items` of that object. */
+/**
+ * A response that is a list, whose rows are computed as they are sent. If `page` is given, the response is that object
+ * of pagination counts, with the rows in its field `items`.
+ */
 export class RowList {
   readonly rows: Iterable<object>
   readonly page: object | undefined
@@ -24,7 +27,7 @@ export function sendValue(response: ServerResponse, status: number, value: unkno
   send(response, status, JSON_TYPE, JSON.stringify(value))
 }
 
-/** Resolves when the list is sent, or the connection is closed. */
+/** Sends a list as JSON in time slices. Resolves when the list is sent, or the connection is closed. */
 export async function sendList(
   response: ServerResponse,
   list: RowList,

@@ -14,11 +14,11 @@ type Handler = (call: Call, ...segments: string[]) => object | string | Promise<
 
 export interface Route {
   readonly reads: Reads
-  /** Throws or rejects with ApiError. */
+  /** Serves a request and returns the body of the response. Throws or rejects with ApiError. */
   readonly handle: (call: Call) => ReturnType<Handler>
 }
 
-/** The first match wins. */
+/** Returns all routes of the management API. A request is served by the first route that matches its path. */
 function routeTable(regexes: RegexFilter): readonly (readonly [path: string, reads: Reads, handler: Handler])[] {
   return [
     ['overview', 'all queues', overview],
@@ -58,7 +58,7 @@ export class Routes {
     return { words: path.split('/'), reads, handler }
   })
 
-  /** `path` begins with `/api`. Throws ApiError. */
+  /** Returns the route for a request path that begins with `/api`. Throws ApiError if there is none. */
   find(path: string): Route {
     const segments = path.split('/').slice(2).map(decodeSegment)
     const route = this.#table.find(

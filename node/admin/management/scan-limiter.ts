@@ -1,7 +1,7 @@
 /**
- * Limits the requests that read all queues. Each takes a time slice of every event-loop turn, holds a list of the
- * queues, and may occupy a thread. The limit is per user, so that a user's requests delay only that user's other
- * requests.
+ * Limits how many requests that read all queues run at once. Each takes a time slice of every event-loop turn, holds a
+ * list of the queues, and may occupy a thread. The limit is per user, so that a user's requests delay only that user's
+ * other requests.
  */
 import { unavailable } from './errors.ts'
 
@@ -11,7 +11,7 @@ export const WAITING_MAX = 1_000
 export class ScanLimiter {
   readonly #users = new Map<string, { running: number; readonly waiting: (() => void)[] }>()
 
-  /** Runs `scan` when it is the user's turn. Rejects with ApiError if too many of the user's requests wait. */
+  /** Runs `scan` once fewer than `RUNNING_MAX` scans of the user run. Rejects with ApiError if too many are waiting. */
   async run(user: string, scan: () => Promise<void>): Promise<void> {
     const scans = this.#users.get(user) ?? { running: 0, waiting: [] }
     this.#users.set(user, scans)

@@ -4,7 +4,7 @@ import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 
 /** The maximum number of items that are sorted without yielding to the event loop. */
 const RUN = 500
-/** The clock is read after this many items. */
+/** The number of items that are visited between two checks of whether the time slice is over. */
 const CHECK_EVERY = 16
 
 /**
@@ -22,7 +22,7 @@ export async function visitAll<T>(items: Iterable<T>, visit: (item: T) => void):
   }
 }
 
-/** A merge sort. */
+/** Returns a sorted copy of the items. It is a merge sort in time slices, so a long list does not block the node. */
 export async function sortAll<T>(items: readonly T[], compare: (a: T, b: T) => number): Promise<T[]> {
   const sorted: T[] = []
   await visitAll(items.length <= RUN ? items.toSorted(compare) : await mergedHalves(items, compare), (item) => {

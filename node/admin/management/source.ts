@@ -14,7 +14,9 @@ export interface ManagementSource {
   readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Whether the node's ports use TLS. */
   readonly hasTls: boolean
-  /** The rule by which adapters accept a user name with a password or token. Throws MeshError `Unauthorized`. */
+  /**
+   * Converts a user name with a password or token to credentials, as the adapters do. Throws MeshError `Unauthorized`.
+   */
   credentialsOf(
     login: { readonly user: string; readonly password: string; readonly isAnonymous: boolean },
     address: string | undefined,
@@ -25,7 +27,7 @@ export interface ManagementSource {
   hasCapacity(): boolean
 }
 
-/** The node, as the routes see it. */
+/** The parts of a node that the management API uses: its replicated state, its status, and its permission checks. */
 export interface ManagedNode {
   readonly source: ManagementSource
   readonly report: AdminSource

@@ -19,7 +19,10 @@ export function countsOfStream({ name, messages, appended, delayed }: StreamCoun
   return { name, ready: messages, delayed, published: appended, ...unknown }
 }
 
-/** `messages` omits delayed messages, which no consumer can get yet. An autoscaler would keep idle workers for them. */
+/**
+ * Returns a queue's message counts under RabbitMQ's field names. `messages` omits delayed messages, which no consumer
+ * can get yet, because an autoscaler would keep idle workers for them.
+ */
 export function depthFields({ ready, unsettled, delayed }: Depth): object {
   return {
     messages: ready + unsettled,
@@ -29,7 +32,7 @@ export function depthFields({ ready, unsettled, delayed }: Depth): object {
   }
 }
 
-/** `rates` is undefined until the node has measured them. */
+/** Returns RabbitMQ's `message_stats` object. The rates are left out until the node has measured them. */
 export function messageStats(counters: Counters, rates: QueueRates | undefined): object {
   const { published, delivered, redelivered, settled } = counters
   const details = (rate: keyof QueueRates) => rates && { rate: Math.round(10 * rates[rate]) / 10 }

@@ -15,7 +15,7 @@ import { visitAll } from './slices.ts'
 import type { Call } from './source.ts'
 import { countsOfStream, type QueueCounts } from './stats.ts'
 
-/** A queue or stream, with the names that AMQP clients use. */
+/** A queue or stream as AMQP clients name it: by its virtual host, and its name within that host. */
 export interface HostedQueue {
   readonly vhost: string
   readonly name: string
@@ -35,7 +35,7 @@ export class View {
     this.#prefixes = this.#machine.routing.prefixes
   }
 
-  /** Whether the user sees everything. */
+  /** Whether the user has the permission `observe`, and so sees all virtual hosts and queues. */
   get observes(): boolean {
     return this.#call.access.may(this.#call.user, 'observe')
   }
@@ -87,8 +87,8 @@ export class View {
   }
 
   /**
-   * An exclusive queue belongs to another connection, so only a user with `observe` sees it, even if its name matches
-   * the user's patterns.
+   * Whether the user may see this queue. An exclusive queue belongs to another connection, so only a user with
+   * `observe` sees it, even if its name matches the user's patterns.
    */
   #seesQueue(fullName: string): boolean {
     const { access, user } = this.#call

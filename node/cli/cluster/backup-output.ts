@@ -8,7 +8,10 @@ import { MeshError } from '../../../wire/errors.ts'
 import { printBytes } from '../io/output.ts'
 
 const STDOUT = 1
-/** A temporary backup file that was not modified for this long is abandoned: a running backup writes every minute. */
+/**
+ * A temporary backup file that was not modified for this long was left by a killed backup, and may be deleted. A
+ * running backup writes at least once a minute.
+ */
 const ABANDONED_MS = 3_600_000
 const UNFINISHED = /^\.[0-9a-f]{12}\.unfinished$/
 
@@ -68,7 +71,10 @@ async function pipe(file: string): Promise<BackupOutput> {
   }
 }
 
-/** Each backup writes to its own temporary file, so that concurrent backups do not mix. */
+/**
+ * Opens an output that writes to a temporary file, and renames it to `file` at the commit. Each backup has its own
+ * temporary file, so that concurrent backups do not mix.
+ */
 async function newFile(file: string, force: boolean): Promise<BackupOutput> {
   await removeAbandoned(file)
   const unfinished = `${file}.${randomBytes(6).toString('hex')}.unfinished`

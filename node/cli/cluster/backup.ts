@@ -107,8 +107,8 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
 }
 
 /**
- * Writes the parts while `verify` reads them, and returns their size. The last part is written only when `verify` has
- * resolved, so that the reader of a pipe never gets a bad backup that looks complete.
+ * Writes the parts of a backup to `out` while `verify` reads them, and returns the total bytes. The last part is
+ * written only when `verify` has resolved, so that the reader of a pipe never gets a bad backup that looks complete.
  */
 async function write(
   parts: AsyncIterable<Uint8Array>,
@@ -155,8 +155,8 @@ function checkVerification(
   }
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(describeMissing(missingEntries))
-  // The advice for a running node is to stop it: a node that knows that it has lost messages refuses further backups,
-  // unless these are only messages of streams.
+  // For a running node, `--accept-loss` alone may not help: a node that knows that it has lost messages of queues
+  // refuses further backups. So the advice is to stop it and back up its data directory.
   const advice =
     data === undefined
       ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss (for messages of streams, --accept-loss is enough)'

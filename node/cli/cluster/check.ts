@@ -125,7 +125,7 @@ async function report(check: () => Promise<CheckResult>): Promise<void> {
   await printLine(`${states[result.state]}: ${result.text}${perfData.length > 0 ? ` | ${perfData.join(' ')}` : ''}`)
 }
 
-/** Returns the view of the cluster, or a critical result if no node answers. */
+/** Collects the statuses of the cluster's nodes. Returns a critical check result instead if no node answers. */
 async function viewOf(options: SessionOptions): Promise<ClusterView | CheckResult> {
   try {
     return await viewCluster(serversOf(options), await callerOf(options))
@@ -154,7 +154,9 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
-/** Formats a node's alarms; nodes of 0.1.0 report none. A `|` is removed, since it would start the performance data. */
+/**
+ * Formats a node's alarms; nodes of 0.1.0 report none. A `|` is removed, since Nagios would read the rest as metrics.
+ */
 function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
@@ -198,8 +200,8 @@ async function checkQueue(name: string, options: Thresholds & { readonly consume
 }
 
 /**
- * Counts the consumers of a queue and its polling receives. If there are none, a recent delivery counts as one worker,
- * since a worker that is busy with a popped message is not listed.
+ * Counts a queue's consumers, SQS receives and blocked Redis pops. If there are none, a recent delivery counts as one
+ * worker, since a worker that is busy with a popped message is not listed.
  */
 async function countWorkers(client: Client, queue: string, consumers: number): Promise<number> {
   const receives = (await client.queue(queue).consumers().catch(noneIfUnsupported)).filter((each) => each.isReceive)
@@ -217,7 +219,9 @@ function noneIfUnsupported(error: unknown): never[] {
 
 type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
 
-/** The queue or consumer group with the oldest message, among all or among those of this name. */
+/**
+ * Returns the queue or consumer group whose oldest waiting message is oldest. With `name`, only those so named count.
+ */
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
   const lags: Lag[] = queue === undefined ? [] : [queue]

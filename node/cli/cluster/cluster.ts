@@ -48,7 +48,7 @@ async function showStatus(options: ClusterCommandOptions): Promise<void> {
   const { seen, members, unanswered } = view
   if (options.json) await printJson({ ...seen, members, unanswered })
   else await printStatus(view)
-  // The view is printed before the error, because it shows why there is no leader.
+  // Fail only after the members' statuses were printed, because they show why there is no leader.
   if (seen.leader === undefined) {
     throw new MeshError('NoQuorum', `no leader is known: ${explainNoLeader(view)}`, { outcome: 'not-applied' })
   }

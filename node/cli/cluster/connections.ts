@@ -11,7 +11,7 @@ interface ConnectionsOptions extends SessionOptions {
 }
 
 const orders: readonly ConnectionOrder[] = ['client', 'node', 'consumers', 'unsettled']
-/** The most rows that a node sends at once. */
+/** The number of connections that one query asks for, which is the most that a node returns at once. */
 const PAGE = 500
 
 export function addConnectionsCommand(program: Command): void {
@@ -40,7 +40,7 @@ async function listConnections(options: ConnectionsOptions): Promise<void> {
 
 async function fetchAll(client: Client, { sort, search }: ConnectionsOptions): Promise<Connection[]> {
   const query = { sort, descending: sort === 'consumers' || sort === 'unsettled', ...(search && { search }) }
-  // A row can move to the next page between two queries, and would then be listed twice.
+  // Deduplicate by session, because a connection can move to the next page between two queries and appear twice.
   const bySession = new Map<number, Connection>()
   for (let offset = 0; ; offset += PAGE) {
     const { total, connections } = await client.admin.connections({ ...query, offset, limit: PAGE })

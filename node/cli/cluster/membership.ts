@@ -30,7 +30,7 @@ const HOPS_MAX = 5
 /** Backoff between two rounds over the servers while no node knows a leader, milliseconds. */
 const BACKOFF_MS = 200
 
-/** A node responds by the request's deadline. It counts as unreachable this many milliseconds after the deadline. */
+/** How long after the deadline of a membership change the CLI still waits for the node's response, milliseconds. */
 const RESPONSE_MARGIN_MS = 2_000
 
 export function addClusterChanges(cluster: Command): void {
@@ -104,9 +104,9 @@ async function change(
 }
 
 /**
- * Tries the servers one by one, until one of them is the leader or redirects to it. A server that knows no leader may
- * have been removed, so the others are tried too. During an election no node knows a leader, so the round is repeated
- * until the deadline.
+ * Sends a cluster operation to the leader, and returns the resulting members. It tries the servers one by one, until
+ * one is the leader or redirects to it. A server that knows no leader may have been removed, so the others are tried
+ * too. During an election no node knows a leader, so all are tried again until the deadline.
  */
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
   const caller = await callerOf(options)
@@ -154,7 +154,8 @@ async function sendVia(
     if (answer.ok) return answer.value as Members
     if (answer.location === undefined) {
       const rejection = rejectionOf(answer)
-      // A leader whose change is not committed yet answers NoQuorum too. That change must not be sent twice.
+      // Try another server only if nothing was applied. A leader that has proposed the change but not committed it
+      // answers NoQuorum too, and that change must not be sent twice.
       if (rejection.code === 'NoQuorum' && rejection.outcome === 'not-applied') return rejection
       throw rejection
     }

@@ -12,11 +12,11 @@ import {
 
 export interface PermissionChanges {
   readonly changes: UserChanges
-  /** Warnings for the operator about the result. */
+  /** Warnings for the operator, such as that the user never had a permission that was to be revoked. */
   readonly notes: readonly string[]
 }
 
-/** The patterns of one permission, and the exceptions to them. */
+/** The name patterns for which a user has one permission (`allowed`), and the exceptions to them (`denied`). */
 interface Patterns {
   readonly allowed: readonly string[]
   readonly denied: readonly string[]

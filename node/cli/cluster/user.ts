@@ -207,7 +207,7 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
   }
   const key = await withClient(options, async (client) => {
     const known = await userNamed(client, name).catch((error: unknown) => {
-      // Only admins may list users. Others may change their own password, which the cluster checks.
+      // Only admins may look users up, so ignore Forbidden here. Others may still change their own password.
       if (!(error instanceof MeshError) || error.code !== 'Forbidden') throw error
     })
     // Dropping an unknown access key is an error, so that a mistyped id does not look like a successful revocation.
@@ -219,7 +219,9 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
   await printSecrets(changes, key)
 }
 
-/** Applies the changes, and with `--access-key` adds a new key in the same command. Returns that key. */
+/**
+ * Applies changes to a user. With `--access-key` it also generates an access key for the user, and returns that key.
+ */
 async function setUser(
   client: Client,
   name: string,

@@ -20,10 +20,12 @@ export interface AdminAnswer {
 const ANSWER_TIMEOUT_MS = 1_000
 /** The timeout of requests with a password, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 10_000
-/** Interval of TCP keep-alive probes, so that firewalls do not drop the idle connection during a long change. */
+/**
+ * The interval of TCP keep-alive probes, so that firewalls do not drop the idle connection of a long membership change.
+ */
 const KEEP_ALIVE_MS = 30_000
 
-/** The response to a change. A node that is not the leader puts the leader's address in `location`. */
+/** The response to a cluster operation. A node that is not the leader puts the leader's address in `location`. */
 export interface ChangeAnswer extends AdminAnswer {
   readonly location: string | undefined
 }
@@ -71,7 +73,8 @@ async function exchange(url: string, path: string, adminRequest: AdminRequest): 
     const value: unknown = JSON.parse(Buffer.concat(chunks).toString())
     return { ok: statusCode >= 200 && statusCode < 300, value, location: headers.location }
   } catch (error) {
-    // A TLS failure is reported: the node is up, and the operator needs the reason.
+    // Other failures count as no answer. A TLS failure is reported, since the node is up and the operator needs the
+    // reason.
     const problem = tlsProblem(error as Error)
     if (problem === undefined) return undefined
     return { ok: false, value: { error: { code: 'Connection', message: problem } }, location: undefined }

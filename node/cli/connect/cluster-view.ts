@@ -2,13 +2,14 @@
  * Collects the status of a cluster over HTTP. A client session would need a leader, and the status matters most when
  * there is none.
  *
- * Statuses are never merged. The view is that of the most up-to-date node, with each member's own status beside it.
+ * The nodes' statuses are never merged. The result has the status of the most up-to-date node, and for each member that
+ * this node lists, the member's own status.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
 import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
 
-/** A member of the view, with its own status; `status` is undefined if the member did not answer. */
+/** A member as the most up-to-date node lists it, with the member's own `status`, or undefined if it did not answer. */
 export type MemberView = MemberStatus & { readonly status: NodeStatus | undefined }
 
 export interface Unanswered {
@@ -42,7 +43,7 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
   return { seen, members, unanswered }
 }
 
-/** Adds the statuses of the members that the given servers list but that were not given themselves. */
+/** Fetches and adds the statuses of the other members that the nodes in `statuses` list. */
 async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
   const others = new Map<string, string>()
   for (const { id, url } of [...statuses.values()].flatMap(({ members }) => members)) {

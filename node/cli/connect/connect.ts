@@ -14,7 +14,7 @@ import type { AdminCaller } from './admin-client.ts'
 import { contextNamed, readContexts, type SavedContext } from './context-file.ts'
 
 export interface SessionOptions extends Omit<SavedContext, 'servers'> {
-  /** Name of a saved context. */
+  /** The name of the context to use: a cluster's addresses and credentials that `meshmq context save` has stored. */
   readonly context?: string
   readonly server?: readonly string[]
 }
@@ -74,7 +74,10 @@ export function withClient<T>(options: SessionOptions, use: (client: Client) => 
   return withStoppableClient(options, (client, stop) => Promise.race([use(client), interrupted(stop)]))
 }
 
-/** Like `withClient`, for a command that ends by itself when `stop` is aborted. */
+/**
+ * Runs `use` with a connected client, and closes the client afterwards. Ctrl-C, SIGTERM and SIGHUP only abort `stop`,
+ * so that `use` can finish in its own way.
+ */
 export async function withStoppableClient<T>(
   options: SessionOptions,
   use: (client: Client, stop: AbortSignal) => Promise<T>,
@@ -119,7 +122,8 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
     })
     const client = await hintWhile(`waiting for a cluster at ${shown(servers)}`, connecting)
     connected = client
-    // A service may start during a rolling upgrade and wait for its end. An operator wants the reason at once.
+    // Make a feature that needs a newer machine version fail at once. By default the SDK waits for a rolling upgrade to
+    // end, which suits a service, but an operator wants to see the reason.
     Client.sessionOf(client).machineVersion.failsFast = true
     return client
   } catch (error) {
@@ -171,7 +175,7 @@ export function serversOf(options: SessionOptions): readonly string[] {
   return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers
 }
 
-/** The servers that a flag or a variable names. */
+/** Returns the servers of `--server` or of MESHMQ_SERVERS, or undefined if neither names any. */
 function namedServers({ server }: SessionOptions): readonly string[] | undefined {
   return server ?? splitServers('MESHMQ_SERVERS', process.env.MESHMQ_SERVERS)
 }
@@ -237,7 +241,10 @@ function readOptionFile(option: string, file: string): string {
   }
 }
 
-/** An empty --tls-ca selects Node's default CAs, even if MESHMQ_TLS_CA is set. */
+/**
+ * Reads the files of the TLS options, and returns the SDK's TLS settings, or undefined if there are none. An empty
+ * --tls-ca selects Node's default CAs, even if MESHMQ_TLS_CA is set.
+ */
 function tlsOf(options: SessionOptions): ClientTlsOptions | undefined {
   const { tlsCa, tlsCert, tlsKey, tlsServername } = options
   const tls = {

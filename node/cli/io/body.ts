@@ -27,7 +27,7 @@ export interface Content {
   readonly size: number
 }
 
-/** An input, and its name in error messages. */
+/** A file or standard input from which a message body is read, with its name for error messages. */
 export interface Input {
   readonly name: string
   readonly stream: Readable
@@ -150,7 +150,10 @@ function roundedNumber(json: string): string | undefined {
   return undefined
 }
 
-/** Whether the text is a JSON object or list. Other JSON, such as `42` or `true`, is too often meant as text. */
+/**
+ * Whether the text is a JSON object or array, so that the user may have forgotten `--json-body`. Other JSON, such as
+ * `42` or `true`, is too often meant as text.
+ */
 function looksLikeJson(text: string): boolean {
   if (!/^\s*[[{]/.test(text)) return false
   try {

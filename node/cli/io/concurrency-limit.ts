@@ -6,7 +6,7 @@ export class ConcurrencyLimit {
   #failure: { readonly error: unknown } | undefined
   #wake = () => {}
 
-  /** `capacity` is in the same unit as the sizes passed to `add`. */
+  /** `capacity` limits the total size of the operations in flight, in the unit of the sizes passed to `add`. */
   constructor(capacity: number) {
     this.#capacity = capacity
   }

@@ -22,7 +22,7 @@ export function durationIn(text: string): number | undefined {
     if (unitMs === undefined) return undefined
     ms += Number(amount) * unitMs
   }
-  // In binary floating point 1.1 * 3,600,000 is not a whole number.
+  // Tolerate rounding errors: in binary floating point, 1.1 hours (1.1 * 3,600,000) is not a whole number.
   return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : undefined
 }
 

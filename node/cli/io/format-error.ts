@@ -17,10 +17,10 @@ export function codeOf(error: unknown): string {
   return systemCodeOf(error) ?? error.name
 }
 
-/** The message, and the messages of the causes that it does not quote already. */
+/** Returns an error's message, followed by the messages of those of its causes that it does not quote already. */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
-  // Messages of the operating system begin with the code, which is printed before the message anyway.
+  // Messages of the operating system begin with the error code. Remove it, since the caller prints the code itself.
   let text = withoutPrefix(errorText(error), `${codeOf(error)}: `)
   let cause = error.cause
   for (let depth = 0; cause !== undefined && depth < CAUSES_MAX; depth++) {

@@ -1,7 +1,10 @@
 /** The patterns by which listings select names, such as `tenant-*`. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 
-/** `*` stands for any text, as in a shell. The patterns of topics, such as `billing.#`, match too. */
+/**
+ * Whether a name matches a listing's pattern. `*` stands for any text, as in a shell, and topic patterns such as
+ * `billing.#` match too.
+ */
 export function nameMatches(pattern: string, name: string): boolean {
   if (topicMatches(pattern, name)) return true
   const [first = '', ...parts] = pattern.split(/[*#]/)

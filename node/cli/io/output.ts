@@ -18,7 +18,7 @@ export class OutputError extends Error {
     this.code = cause.code
   }
 
-  /** The reader has closed the pipe. */
+  /** Whether the write failed because the reader has closed the pipe, which ends a command normally. */
   get isEnd(): boolean {
     return this.code === 'EPIPE'
   }
@@ -44,7 +44,7 @@ export function outputFailure(): OutputError | undefined {
 /** Aborted by the first error of standard output. For commands that do not await their writes. */
 export const outputFailed: AbortSignal = failed.signal
 
-/** Ignores all errors of standard output from now on. For commands such as `start`, whose job is not to print. */
+/** Ignores all errors of standard output from now on, so that a command such as `start` keeps running without it. */
 export function outliveOutput(): void {
   process.stdout.removeAllListeners('error').on('error', () => {})
 }
@@ -99,7 +99,7 @@ export async function hintWhile<T>(text: string, work: Promise<T>): Promise<T> {
   }
 }
 
-/** The example at the end of a command's help. */
+/** Formats the example command line, and any further text, for the end of a command's help. */
 export function example(line: string, more = ''): string {
   return `\nExample:\n  $ ${line}${more && `\n\n${more}`}`
 }

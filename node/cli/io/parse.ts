@@ -5,7 +5,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { logLevels } from '../../logging/logger.ts'
 import { printNote } from './output.ts'
 
-/** A whole number from `least` to `most`. */
+/** Returns a parser for commander that accepts a whole number from `least` to `most`. */
 export function parseInteger(least: number, most: number = Number.MAX_SAFE_INTEGER) {
   return (text: string): number => {
     const value = Number(text)
@@ -70,7 +70,7 @@ export function withScheme(server: string, isSecure: boolean): string {
  */
 export function splitServers(variable: string, text = ''): string[] | undefined {
   const servers = text.split(/[\s,]+/).filter((server) => server !== '')
-  // The SDK reads the same variable, and accepts only URLs.
+  // Unlike `--server`, the variable may not hold `host:port`, because the SDK reads it too and accepts only URLs.
   const wrong = servers.find((server) => !isServerUrl(server))
   if (wrong !== undefined) {
     throw new MeshError('Validation', `${variable} is wrong: '${shownServer(wrong)}' is not a ws:// or wss:// address.`)
@@ -111,7 +111,7 @@ export function collectHeader(text: string, previous: Readonly<Record<string, st
   return { ...previous, [key]: value }
 }
 
-/** Reads `n1=ws://host:port,n2=…`, repeatable. */
+/** Reads a repeatable option with members and their URLs, `n1=ws://host:port,n2=…`, into URLs by member id. */
 export function collectMembers(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
   const members = { ...previous }
   for (const member of collectList(text)) {

@@ -12,7 +12,7 @@ const VARIABLE = 'MESHMQ_NEW_PASSWORD'
  */
 export async function readNewPassword(file: string | undefined): Promise<string> {
   const given = file === undefined ? process.env[VARIABLE] : readTextFile(file)
-  // Editors and `echo` end a file with a line feed.
+  // Remove one final line feed, which editors and `echo` add to a file.
   const password = given?.replace(/\r?\n$/, '') ?? (await promptTwice())
   if (password === '') throw new MeshError('Validation', 'the password is empty')
   return password

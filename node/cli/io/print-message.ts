@@ -27,7 +27,7 @@ export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Com
     .addOption(new Option('--raw', 'the body alone, as it was published, without a line feed').conflicts('json'))
 }
 
-/** A part of the help of commands that print messages. */
+/** The help text that explains the output format, for the commands that print messages. */
 export const aboutPrinting = `
 Each message is a line with its topic and its body. On a terminal its id and headers follow,
 and the body shows its type:
@@ -102,7 +102,10 @@ export function messageAsJson(message: StoredMessage): object {
   return { ...fields, ...deadLetters, scheduledFor: message.scheduledFor }
 }
 
-/** Prints bytes as they are, also those with a content type, text in UTF-8, and any other value as JSON. */
+/**
+ * Prints only a message's body, for `--raw`. Bytes and bodies with a content type are printed unchanged, text as UTF-8,
+ * and any other value as JSON.
+ */
 export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {
   if (message.contentType !== undefined) return printBytes(message.raw)
   const body = bodyOf(message)

@@ -15,7 +15,7 @@ interface Registration {
   usedMs: number
 }
 
-/** The registrations of one session. They also end with that session. */
+/** Records in the cluster which streams one Redis session reads. The registrations also end with that session. */
 export class StreamRegistrations {
   readonly raw: RawClient
   readonly #clock: NodeClock
@@ -36,8 +36,9 @@ export class StreamRegistrations {
   }
 
   /**
-   * Registers those of the streams that are not registered yet, and returns undefined if there are none. The promise never
-   * rejects, since the read itself has succeeded. A registration that fails is repeated at the next read.
+   * Registers the connection as a reader of these streams, or renews its registrations. Returns undefined if no stream
+   * needs a new one. The promise never rejects, since the client's read itself has succeeded. A registration that fails
+   * is repeated at the next read.
    */
   use(streams: readonly string[]): Promise<unknown> | undefined {
     const missing = new Map<number, string>()
@@ -54,7 +55,9 @@ export class StreamRegistrations {
     return Promise.all(fitting.map(([id, stream]) => this.#add(id, stream)))
   }
 
-  /** Waiting counts as use, so the registrations for these streams last until `reply` has settled. */
+  /**
+   * Awaits the `reply` of a blocked read, and meanwhile keeps the registrations for its streams from ending as idle.
+   */
   async whileBlocked<T>(streams: readonly string[], reply: Promise<T>): Promise<T> {
     this.#awaited = streams
     try {

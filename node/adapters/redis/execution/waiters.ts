@@ -21,7 +21,7 @@ const CHECK_MS = 1_000
 const RENEWALS_PER_EXPIRY = 3
 const RENEWAL_MS_MIN = 20
 
-/** The `competition` of all commands that wait for a list. */
+/** The value of `Blocked.competition` for blocking list pops. All pops on a list compete for the same elements. */
 export const POP = 'pop'
 
 /** The answer of a blocking command that has found nothing and wants to wait. */
@@ -30,8 +30,8 @@ export class Blocked {
   /** How long the command may wait, milliseconds. 0 means no limit. */
   declare readonly timeoutMs: number
   /**
-   * Waiters with the same `competition` compete for a key's messages. Undefined: every waiter gets every message, as
-   * with XREAD.
+   * Waiters with the same value here compete for a key's messages, so each message wakes only one of them. It is
+   * undefined if every waiter gets every message, as with XREAD.
    */
   declare readonly competition: string | undefined
   /** Returns how many waiters of this competition the key could serve now. */
@@ -47,7 +47,7 @@ export class Blocked {
 export interface Waiter {
   /** Resolves when the command should run again. The waiter keeps its position in line while the command runs. */
   next(blocked: Blocked): Promise<void>
-  /** Resolves `next` at once. */
+  /** Resolves the pending promise of `next` at once, which ends the wait of the blocked command. */
   wake(): void
   end(): void
 }
@@ -59,7 +59,7 @@ interface Waiting {
   wake: (() => void) | undefined
 }
 
-/** The waiters for one name. */
+/** The blocked commands that wait for one list or stream. */
 interface Watched {
   readonly all: Set<Waiting>
   readonly unwatch: () => void
@@ -81,7 +81,10 @@ export class Waiters {
     return this.#size
   }
 
-  /** Once its session may no longer use one of its keys, the waiter is woken, so that its command gets the error. */
+  /**
+   * Registers a blocked command as a waiter for its keys. The waiter is also woken if its session may no longer use one
+   * of the keys, so that its command gets the error.
+   */
   add(first: Blocked, view: SessionView): Waiter {
     const { names } = first
     const waiting: Waiting = { blocked: first, view, wake: undefined }
@@ -139,7 +142,7 @@ export class Waiters {
     const names = [...this.#changed]
     this.#changed.clear()
     for (const name of names) {
-      /** For each competition, how many more waiters the key can serve. */
+      /** For each set of commands that compete for this key's messages, how many more of them may be woken. */
       const left = new Map<string | undefined, number>()
       for (const waiting of this.#byName.get(name)?.all ?? []) {
         const { competition, available } = waiting.blocked

@@ -28,7 +28,10 @@ function checkPattern(pattern: Buffer): void {
   if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
 
-/** Each confirmation is written as soon as its subscription exists, so that no message can overtake it. */
+/**
+ * Returns the command SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. Each confirmation is written as soon as its subscription
+ * exists, so that no message can overtake it.
+ */
 function subscribe(kind: ListenerKind): Command {
   return {
     arity: -2,
@@ -76,8 +79,8 @@ function unsubscribe(kind: ListenerKind): Command {
 }
 
 /**
- * A message is sent when the command's reply is built, and so after the writes of earlier commands. Consecutive
- * messages share a round trip.
+ * Returns the command PUBLISH or SPUBLISH. It broadcasts its message when its reply is built, and so after the writes
+ * of earlier commands. Consecutive publishes of a connection share a round trip.
  */
 function publish(isShard: boolean): PlannedCommand {
   return {

@@ -13,7 +13,7 @@ export interface Subscriber {
   /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
   push(reply: Reply, bytes: number): void
-  /** Redis has no way to tell a subscriber that it has missed messages, other than to close its connection. */
+  /** Closes the subscriber's connection. Redis has no other way to tell a subscriber that it has missed messages. */
   drop(reason: string): void
 }
 
@@ -51,7 +51,9 @@ export class Subscriptions {
     return Array.from(this.#all[kind].keys(), (text) => Buffer.from(text, 'latin1'))
   }
 
-  /** Throws MeshError. */
+  /**
+   * Subscribes to a channel or pattern, unless already subscribed. Throws MeshError if the node refuses the listener.
+   */
   add(kind: ListenerKind, bytes: Buffer, user: string): void {
     const text = bytes.toString('latin1')
     if (this.#all[kind].has(text)) return

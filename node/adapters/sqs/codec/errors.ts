@@ -22,7 +22,7 @@ const queryCodes: Readonly<Record<string, string>> = {
 
 export class AwsError extends Error {
   override readonly name = 'AwsError'
-  /** The name of the error in the API reference. */
+  /** The name of the error in Amazon's API reference. */
   readonly type: string
   readonly status: number
 
@@ -49,7 +49,7 @@ export function missingParameter(name: string): AwsError {
   return new AwsError('MissingParameter', `The request must contain the parameter ${name}.`)
 }
 
-/** Quotes a client's text for an error message, whatever its length and characters. */
+/** Quotes a client's text for an error message. Cuts it to 100 characters, and replaces all but printable ASCII. */
 export function quoted(value: string): string {
   const shown = value.slice(0, 100).replace(/[^\x20-\x7e]/g, '?')
   return `'${shown}${value.length > 100 ? '...' : ''}'`

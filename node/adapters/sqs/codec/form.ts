@@ -56,7 +56,7 @@ function read(form: Form, shape: Shape, name: string): unknown {
         itemsOf(form, shape.flattened === undefined ? 'entry' : undefined).map(({ children }) => {
           const key = children.get(shape.key)?.value
           if (key === undefined) throw invalidParameter(`An entry of ${name} has no ${shape.key}.`)
-          // Some clients leave an empty value out.
+          // Some clients omit the value parameter of a map entry if it is empty, so a missing value is read as empty.
           return [key, read(children.get(shape.value) ?? { children: new Map() }, shape.item, name)]
         }),
       )

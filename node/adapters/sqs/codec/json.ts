@@ -7,7 +7,9 @@ export const JSON_TYPE = 'application/x-amz-json-1.0'
 /** The most JSON values of a request. A batch of ten messages with ten attributes each has about 400. */
 const VALUES_MAX = 10_000
 
-/** Unknown fields are ignored, since newer clients may send some. */
+/**
+ * Parses a JSON request body into the operation's input. Unknown fields are ignored, since newer clients may send some.
+ */
 export function readJson(body: string, fields: Fields): unknown {
   if (body.length > VALUES_MAX && hasTooManyValues(body)) {
     throw new AwsError('SerializationException', `The request has more than ${VALUES_MAX} values.`)
@@ -22,8 +24,8 @@ export function readJson(body: string, fields: Fields): unknown {
 }
 
 /**
- * Counts the values without parsing, since parsing and checking millions of small values would block the node for
- * seconds.
+ * Whether the JSON text has more than `VALUES_MAX` values. It counts without parsing, since parsing and checking
+ * millions of small values would block the node for seconds.
  */
 function hasTooManyValues(json: string): boolean {
   let values = 0
@@ -101,7 +103,7 @@ function plain(value: unknown, shape: Shape): unknown {
   }
 }
 
-/** The errors whose type in a JSON response differs from their name in the API reference. */
+/** The errors whose type in a JSON response differs from their name in Amazon's API reference. */
 const jsonTypes: Readonly<Record<string, string>> = {
   InvalidParameterValue: 'InvalidParameterValueException',
   MissingParameter: 'MissingRequiredParameterException',

@@ -7,7 +7,7 @@ import { type Fields, type Shape, structure, toBase64 } from './shapes.ts'
 
 export const QUERY_JSON_TYPE = 'application/json'
 
-/** The fields that Amazon names differently in these responses. */
+/** The result fields that Amazon names differently when it answers a request of the query protocol in JSON. */
 const fieldNames: Readonly<Record<string, string>> = { Messages: 'messages', QueueUrls: 'queueUrls' }
 
 /**
@@ -18,7 +18,10 @@ export function acceptsOnlyJson(accept = ''): boolean {
   return /^application\/json\s*(;[^,]*)?$/i.test(accept)
 }
 
-/** `fields` is undefined for an operation without a result. */
+/**
+ * Encodes the JSON response to a request of the query protocol. `fields` is undefined for an operation without a
+ * result.
+ */
 export function writeQueryJson(action: string, values: object, fields: Fields | undefined, requestId: string): string {
   return JSON.stringify({
     [`${action}Response`]: {

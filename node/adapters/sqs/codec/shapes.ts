@@ -5,7 +5,7 @@
 
 export interface Scalar<T> {
   readonly kind: 'text' | 'integer' | 'flag' | 'bytes'
-  /** Only for type inference. */
+  /** Never set at run time. It only lets TypeScript infer the type of the scalar's values. */
   readonly value?: T
 }
 
@@ -41,7 +41,7 @@ export interface Fields {
   readonly [name: string]: Shape
 }
 
-/** Any field may be absent. Operations check the required ones. */
+/** The type of the values that these field shapes describe. All are optional; operations check the required ones. */
 export type Values<F extends Fields> = { readonly [Name in keyof F]?: ValueOf<F[Name]> | undefined }
 
 export type ValueOf<S extends Shape> =
@@ -84,7 +84,7 @@ export function toBase64(value: Uint8Array): string {
   return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
 }
 
-/** Undefined unless the text is base64. */
+/** Decodes base64. Returns undefined if the text is not base64. */
 export function fromBase64(value: string): Uint8Array | undefined {
   return /^[A-Za-z\d+/]*={0,2}$/.test(value) ? Buffer.from(value, 'base64') : undefined
 }

@@ -25,7 +25,7 @@ const entities: Readonly<Record<string, string>> = {
   '\r': '&#xD;',
 }
 
-/** `fields` is undefined for an operation without a result. */
+/** Encodes the XML response to a successful request. `fields` is undefined for an operation without a result. */
 export function writeXml(
   service: keyof typeof namespaces,
   action: string,
@@ -54,7 +54,7 @@ function document(service: keyof typeof namespaces, root: string, content: strin
   return `<?xml version="1.0"?><${root} xmlns="${namespaces[service]}">${content}</${root}>`
 }
 
-/** Returns one element called `name`. A flattened list or map has one such element for each of its items. */
+/** Encodes a value as an XML element called `name`. A flattened list or map becomes one such element for each item. */
 function elementsOf(name: string, value: unknown, shape: Shape): string {
   switch (shape.kind) {
     case 'bytes':

@@ -8,22 +8,31 @@ import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 
 /**
- * A message's sequence number in a topic is its sequence number in the queue plus this offset. The offset is only half
- * the number of positions in one frame, so the numbers still rise if some come from nodes of release 0.3.0, which add
- * no offset.
+ * A message's sequence number in a topic is its sequence number in the queue plus this offset, because in SNS the two
+ * differ. The offset is only half the number of positions in one frame, so the numbers still rise if some come from
+ * nodes of release 0.3.0, which add no offset.
  */
 const TOPIC_SEQUENCE_OFFSET = 2 ** 19
 
 const contextSchema = z.object({
   baseUrl: z.string(),
   topicArn: z.string(),
-  /** Only from a FIFO topic: the number of copies of the message that are stored before this one. */
+  /**
+   * Set only by a FIFO topic: how many stored copies of the same publish precede this one. Subtracting it from the
+   * position gives all copies the same sequence number.
+   */
   copy: z.int().nonnegative().optional(),
-  /** Pairs of a dead-letter queue that gets the message, and the subscribed queue for which it stands in. */
+  /**
+   * Pairs of a dead-letter queue that gets the message, and the subscribed queue that it replaces while that is
+   * missing.
+   */
   redrives: z.array(z.tuple([z.string(), z.string()])).optional(),
 })
 
-/** What a receive needs to complete the envelope. It is stored in the properties of the message. */
+/**
+ * The data from which a receive computes the `UnsubscribeURL` and `SequenceNumber` of an SNS envelope. It is stored in
+ * the properties of the message.
+ */
 export type EnvelopeContext = z.infer<typeof contextSchema>
 
 /**
@@ -56,7 +65,10 @@ export function firstQueueOf(queue: string, { deaths }: ReceivedMessage['deliver
   return deaths?.find(({ isFirst }) => isFirst)?.queue ?? deaths?.at(-1)?.queue ?? queue
 }
 
-/** As in SNS, the number of a message in its topic differs from the one in a queue. Both rise with the log. */
+/**
+ * Returns the `SequenceNumber` that a FIFO topic gives the message at this log position. It rises with the log, and as
+ * in SNS it differs from the message's number in a queue.
+ */
 export function topicSequenceNumberOf({ index, position }: Parameters<typeof sequenceNumberOf>[0]): string {
   return sequenceNumberOf({ index, position: position + TOPIC_SEQUENCE_OFFSET })
 }

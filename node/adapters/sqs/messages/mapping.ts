@@ -20,7 +20,7 @@ interface Extras {
   readonly deduplicationId?: string | undefined
   readonly traceHeader?: string | undefined
   readonly sender?: string | undefined
-  /** The context of an envelope of SNS. envelope.ts checks its type. */
+  /** Set if the body is an SNS envelope: the unvalidated `EnvelopeContext` with which a receive completes it. */
   readonly envelope?: unknown
   /** True if a topic has stored the message once for several queues. Each of them must give it another `MessageId`. */
   readonly isShared?: boolean | undefined
@@ -32,7 +32,7 @@ export interface SqsMessage extends Extras {
 }
 
 interface SqsProperty extends Extras {
-  /** The types of the attributes whose values do not imply them. */
+  /** The `DataType` by attribute name, for the attributes whose type cannot be inferred from their header value. */
   readonly types?: Readonly<Record<string, string>>
 }
 
@@ -62,7 +62,10 @@ function impliedType(value: unknown): string {
   return Number.isFinite(value) || typeof value === 'bigint' ? 'Number' : 'String'
 }
 
-/** Never throws. Any client may have written the message, so no property is trusted to have its type. */
+/**
+ * Converts a stored message to an SQS message. Never throws, and checks the type of each property, since any client may
+ * have written the message.
+ */
 export function decodeSqsMessage(message: Uint8Array): SqsMessage {
   const converted = convertMessage(message)
   const { headers, sqs } = converted.properties as MessageProperties & { readonly sqs?: SqsProperty }

@@ -214,7 +214,7 @@ function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Re
     SentTimestamp: Math.floor(delivery.wallMs),
     ApproximateReceiveCount: delivery.attempt + (sourceAttempts ?? 0),
     ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
-    // A FIFO topic passes the message group id only to FIFO queues.
+    // A message with a deduplication id in a standard queue came from a FIFO topic. SNS omits its group id there.
     MessageGroupId: isFifo(queue) || decoded.deduplicationId === undefined ? delivery.key : undefined,
     MessageDeduplicationId: isFifo(queue) ? deduplicationId : undefined,
     SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,

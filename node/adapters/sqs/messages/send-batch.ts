@@ -7,7 +7,10 @@ import type { Packed, PositionAck, RawClient } from '../../../../client/raw/inde
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { isFifo } from '../queues/names.ts'
 
-/** The most bytes of all destinations of one transaction. It is below the limit of a frame's table of destinations. */
+/**
+ * The limit on the total size of the encoded destinations (queue names, or exchanges with routing keys) in one
+ * transaction. It is below the size limit of a frame's table of destinations.
+ */
 export const DESTINATIONS_BYTES_MAX = 1024 * 1024
 
 /**
@@ -16,14 +19,17 @@ export const DESTINATIONS_BYTES_MAX = 1024 * 1024
  */
 const INVALID: readonly ErrorCode[] = ['Validation', 'PayloadTooLarge', 'Precondition']
 /**
- * These errors concern one entry, so entries of other message groups may still succeed. Any other error fails all
- * remaining entries.
+ * The error codes that concern only one entry of a FIFO batch, so that entries of other message groups may still
+ * succeed. Any other error fails all remaining entries.
  */
 const REFUSALS: readonly ErrorCode[] = [...INVALID, 'QueueFull', 'LimitExceeded']
 
 export type StoredMessage = Pick<PositionAck, 'id' | 'index' | 'position'>
 
-/** A valid entry. Its messages have the same key and the same `dedupId`. */
+/**
+ * A validated entry of a batch request, ready to send. An SNS entry may need several stored messages, which all have
+ * the same key and the same `dedupId`.
+ */
 export interface PreparedEntry<Result> {
   readonly messages: readonly Packed[]
   /**
@@ -34,7 +40,10 @@ export interface PreparedEntry<Result> {
   resultOf(first: StoredMessage): Result
 }
 
-/** Returns the outcome of each entry. An entry for which `prepare` throws fails alone. */
+/**
+ * Sends the entries of a batch request to a queue or topic, and returns a promise for each. An entry for which
+ * `prepare` throws fails without affecting the others.
+ */
 export function sendBatch<Entry, Result>(
   client: RawClient,
   destination: { readonly name: string },
@@ -43,7 +52,7 @@ export function sendBatch<Entry, Result>(
 ): Promise<Result>[] {
   if (!isFifo(destination.name)) return entries.map(async (entry) => await prepare(entry).sendAlone())
   const valid: PreparedEntry<Result>[] = []
-  // This callback runs after the `map` below has prepared all entries.
+  // Defer the sending to a microtask, so that the `map` below has first collected all valid entries.
   const outcomes = Promise.resolve().then(
     async () => (await sendAtomically(client, valid)) ?? (await sendSequentially(valid)),
   )

@@ -63,7 +63,10 @@ export const sendMessageBatch = operation({
   },
 })
 
-/** As in SQS, these mistakes fail the whole call, so that a program which reads no `Failed` entries notices them. */
+/**
+ * Throws if a FIFO batch has an entry without a message group id or a needed deduplication id. As in SQS, this fails
+ * the whole call, so that a program which ignores `Failed` entries notices the mistake.
+ */
 function checkFifoEntries(queue: NamedQueue, entries: readonly Values<typeof message>[]): void {
   for (const { MessageGroupId, MessageDeduplicationId } of entries) {
     if (MessageGroupId === undefined) throw invalidParameter('Each entry for a FIFO queue needs a MessageGroupId.')

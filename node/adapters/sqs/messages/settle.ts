@@ -84,7 +84,7 @@ function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Oper
       return await runBatch(checkedEntries(Entries), async (entry) => {
         const settlement = read(name, entry as Values<F>)
         valid.push(settlement)
-        // All entries share one command, which is sent after all of them have been read.
+        // The whole batch is settled by one command. It is sent in a microtask, after all entries have been parsed.
         problems ??= Promise.resolve().then(() => settle(call, name, valid.sort(byDelivery)))
         check(settlement, (await problems)[valid.indexOf(settlement)])
         return {}

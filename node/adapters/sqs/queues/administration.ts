@@ -14,9 +14,9 @@ import { addTags, tagMap } from './tags.ts'
 const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
 /**
- * The setting for standard queues, in which message groups are served round robin and do not order their messages.
- * Since machine version 6, SQS receives behave this way without the setting, so it is a default that a second protocol
- * may replace.
+ * The setting that a new standard queue gets, so that its message groups are served round robin but do not order their
+ * messages. Since machine version 6, SQS receives behave this way without the setting. So it is only a default, which a
+ * client of another protocol may replace when it declares the queue.
  */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
 /**
@@ -48,7 +48,7 @@ export const createQueue = operation({
     try {
       if (!exists() || !(await keepQueue(call.client, call.view, name))) await create(call, name, parsed, tags)
     } catch (error) {
-      // Another call has made the queue first.
+      // Ignore the error if a concurrent call has created the queue first. Its attributes are compared below.
       if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
     }
     await join(call, name, parsed, tags)

@@ -12,7 +12,10 @@ export const VISIBILITY_SECONDS_MAX = 12 * 60 * 60
 export const DELAY_SECONDS_MAX = 900
 export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
-/** The longest JSON attribute that is parsed. It is far more than can be stored, since white space is removed first. */
+/**
+ * The length limit of an attribute in JSON, checked before parsing. It is far more than a queue can store, because the
+ * value is stored without its white space.
+ */
 const JSON_CHARACTERS_MAX = 256 * 1024
 const DEFAULT_KEY_REUSE_SECONDS = '300'
 
@@ -22,7 +25,7 @@ export interface Attribute {
    * set.
    */
   readonly parse?: (value: string) => string | undefined
-  /** The valid values, for the error message. */
+  /** A description of the attribute's valid values, for the error message about an invalid one. */
   readonly rule?: string
   readonly byDefault?: string
   readonly isFifoOnly?: true
@@ -113,7 +116,10 @@ export function visibilityMsOf({
   return visibilityTimeoutMs === 1 ? 0 : visibilityTimeoutMs
 }
 
-/** The value of an attribute that is stored as it is. Any client may have written it, so an invalid one is ignored. */
+/**
+ * Returns a queue attribute that maps to no queue setting, from the adapter's stored values. Any client may have
+ * written it, so an invalid value is replaced by the default, like a missing one.
+ */
 export function attributeOf({ settings }: NamedQueue, name: string): string | undefined {
   const { parse, byDefault } = attributes[name]!
   const value = storedValue(settings, name)
@@ -182,8 +188,8 @@ export function writeAttributes(
 }
 
 /**
- * Returns the name of the first parsed attribute that has another value in the queue. Attributes that an operator has
- * overridden are skipped.
+ * Compares the attributes of a CreateQueue request with the existing queue, and returns the name of the first that
+ * differs. Attributes that an operator has overridden are skipped.
  */
 export function firstDifference(
   call: Call,

@@ -21,7 +21,9 @@ interface Task {
   /** The name of the destination queue. It is stored here, since the redrive forgets a destination that is deleted. */
   readonly destination?: string | undefined
   readonly isCancelled?: true
-  /** Why the task leaves messages behind. */
+  /**
+   * Why the move task will leave messages in the source queue. It is reported as `FailureReason` when the task ends.
+   */
   readonly failure?: string | undefined
 }
 

@@ -9,7 +9,7 @@ import { ACCOUNT, type Call } from '../operation.ts'
 
 const FIFO_SUFFIX = '.fifo'
 
-/** A queue with its settings, as the replica had them. */
+/** A queue's name, and its settings at the time of the lookup in the local replica. */
 export interface NamedQueue {
   readonly name: string
   readonly settings: QueueSettings
@@ -27,7 +27,7 @@ export function queueArn({ region }: Call, name: string): string {
   return `arn:aws:sqs:${region}:${ACCOUNT}:${name}`
 }
 
-/** Undefined unless the text is the ARN of a queue. */
+/** Returns the queue name in an ARN, or undefined if the text is not the ARN of a queue. */
 export function nameInArn(arn: string): string | undefined {
   return /^arn:[\w-]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1]
 }
@@ -68,8 +68,8 @@ export function mayUse({ view }: Call, name: string): boolean {
 }
 
 /**
- * Throws unless the caller may use the name. Call it first, since other callers must not learn whether the queue
- * exists.
+ * Throws unless the caller has permission for the queue of this name. Call it before reporting a missing queue, since
+ * callers without permission must not learn whether the queue exists.
  */
 export function checkPermission(call: Call, name: string): void {
   if (mayUse(call, name)) return
@@ -80,8 +80,8 @@ export function checkPermission(call: Call, name: string): void {
 }
 
 /**
- * Looks the queue up in the local replica, so the settings may be a moment old. Before it throws, it waits for the
- * replica to catch up and looks again.
+ * Looks the queue up in the local replica, so the settings may be a moment old. If it finds none, it waits for the
+ * replica to catch up and looks again. Throws if the queue does not exist or the caller may not use it.
  */
 export async function queueNamed(call: Call, name: string): Promise<NamedQueue> {
   const known = call.view.queueInfo(name)

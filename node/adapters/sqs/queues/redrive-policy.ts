@@ -17,7 +17,10 @@ const ALLOWED_SOURCES_MAX = 10
  */
 const OWN_RECEIVE_COUNT = 'ownReceiveCount'
 
-/** Without a policy, messages come again at once and without limit, and rejected ones go to the default dead-letter queue. */
+/**
+ * The settings of a queue without a redrive policy: messages are redelivered at once and without limit, and rejected
+ * ones go to the default dead-letter queue.
+ */
 const NO_REDRIVE: SettingChanges = { deadLetter: null, maxAttempts: null, retry: null }
 
 interface AllowPolicy {
@@ -47,7 +50,8 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   if (Object.keys(fields).length === 0) {
     const settings = call.view.queueInfo(queue)
     if (settings === undefined || storedValue(settings, 'CreatedTimestamp') !== undefined) return NO_REDRIVE
-    // A queue that another client has declared keeps its settings, unless they amount to a policy.
+    // An empty policy resets the settings of a queue that another protocol has declared only if SQS shows them as a
+    // redrive policy. Otherwise that queue keeps them.
     return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : NO_REDRIVE
   }
   const { deadLetterTargetArn: arn, maxReceiveCount = DEFAULT_RECEIVE_COUNT } = fields
@@ -77,7 +81,7 @@ function allows({ redrivePermission, sourceQueueArns }: AllowPolicy, queue: stri
   return (sourceQueueArns as string[]).some((arn) => nameInArn(arn) === queue)
 }
 
-/** Returns the policy, which is a JSON object or empty, or undefined if it is invalid. */
+/** Validates a `RedriveAllowPolicy`, given as a JSON object or empty. Returns it unchanged, or undefined if invalid. */
 export function checkAllowPolicy(policy: string | undefined): string | undefined {
   if (!policy) return policy
   const { redrivePermission: permission, sourceQueueArns: arns }: AllowPolicy = JSON.parse(policy)

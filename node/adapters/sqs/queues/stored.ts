@@ -8,7 +8,7 @@ import type { Call } from '../operation.ts'
 import { type NamedQueue, queueNamed } from './names.ts'
 
 const PROTOCOL = 'sqs'
-/** The most attempts of a conditional change. Each conflict means that another change has succeeded. */
+/** How often a compare-and-set of a queue or topic is tried. Each conflict means that another change has succeeded. */
 const ATTEMPTS_MAX = 20
 
 export type Stored = Map<string, string>

@@ -36,8 +36,8 @@ import {
 
 export const PAGE_SIZE = 100
 /**
- * The name of a stored random value that prefixes the topic's deduplication ids. So the ids of a deleted topic do not
- * count for a new one with the same name.
+ * The key under which a FIFO topic stores a random prefix for its deduplication ids. The prefix keeps the ids of a
+ * deleted topic from counting for a new topic with the same name.
  */
 export const INCARNATION = 'incarnation'
 const NO_RESOURCE = 'ResourceNotFound'
@@ -146,7 +146,9 @@ export const setTopicAttributes = operation({
   },
 })
 
-/** Clients expect the operations on tags to have a result, though an empty one. */
+/**
+ * Implements TagResource. `output` is empty and not absent, because clients expect a result element in the response.
+ */
 export const tagResource = operation({
   input: { ResourceArn: text, Tags: tagList },
   output: {},

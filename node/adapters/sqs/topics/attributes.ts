@@ -32,7 +32,8 @@ export const standardTopicAttributes: AttributeTable = {
     rule: 'up to 100 characters',
     byDefault: '',
   },
-  // Release 0.3.0 did not store an empty policy, so CreateTopic treats an empty policy as equal to none.
+  // The default makes CreateTopic treat a policy without statements as equal to a missing policy, because release 0.3.0
+  // did not store such a policy.
   Policy: hiddenByDefault({ ...json, byDefault: '{"Version":"2012-10-17","Statement":[]}' }),
   MaximumMessageSize: hiddenByDefault(number(1024, MESSAGE_BYTES_MAX, DEFAULT_MESSAGE_BYTES)),
   DeliveryPolicy: json,
@@ -62,7 +63,7 @@ export function messageBytesMaxOf({ protocol }: Topic): number {
   return Math.min(Number(protocol.values.MaximumMessageSize) || DEFAULT_MESSAGE_BYTES, MESSAGE_BYTES_MAX)
 }
 
-/** Returns the stored values with these changes. */
+/** Validates the `given` attributes of a topic or subscription, and returns a copy of `stored` with them applied. */
 export function withAttributes(
   table: AttributeTable,
   stored: Stored,

@@ -3,15 +3,17 @@ import { BlockList, isIP } from 'node:net'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 
 /**
- * The most steps of all filters for one request, which take about a tenth of a second. A step is one comparison of
- * short values.
+ * The work limit for evaluating all filter policies for one publish request, about a tenth of a second. A step is one
+ * comparison of short values.
  */
 const STEPS_MAX = 10_000_000
 const STEPS_PER_ADDRESS = 200
 const NUMBER_MAX = 1e9
 
 export type Scalar = string | number | boolean | null
-/** Tests all values that a message has for one key. */
+/**
+ * A compiled condition of a filter policy. It gets all values that a message has for one key, and says if they match.
+ */
 export type Condition = (values: readonly Scalar[], budget: Budget) => boolean
 type Test = (value: Scalar, budget: Budget) => boolean
 
@@ -50,7 +52,9 @@ export function isOperator(name: string): boolean {
   return textOperators.has(name) || ['exists', 'numeric', 'anything-but'].includes(name)
 }
 
-/** The condition holds if any alternative does. */
+/**
+ * Compiles the array that a filter policy has for one key. The condition holds if any literal or operator in it does.
+ */
 export function conditionOf(alternatives: readonly unknown[]): Condition {
   const literals = new Set(alternatives.filter(isScalar))
   const conditions = alternatives.filter((each) => !isScalar(each)).map(operatorOf)
@@ -150,7 +154,10 @@ function equalsIgnoringCase(operand: string): (value: string, budget: Budget) =>
   }
 }
 
-/** In the pattern, `*` matches any characters. A backslash escapes `*` or another backslash. */
+/**
+ * Compiles the operator `wildcard`. In the pattern, `*` matches any characters. A backslash escapes `*` or another
+ * backslash.
+ */
 function wildcard(pattern: string): (value: string, budget: Budget) => boolean {
   const parts = ['']
   for (let i = 0; i < pattern.length; i++) {

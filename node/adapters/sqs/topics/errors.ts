@@ -12,7 +12,7 @@ const translations: Readonly<Record<string, readonly [type: string, status: numb
   RequestThrottled: ['Throttled', 429],
 }
 
-/** Translates a thrown error. Returns undefined for an unexpected one, which is a bug of the adapter. */
+/** Converts a thrown error to an SNS error. Returns undefined for an unexpected one, which is a bug of the adapter. */
 export function snsErrorOf(thrown: unknown): AwsError | undefined {
   const error = awsErrorOf(thrown)
   const translation = error && translations[error.type]
@@ -26,7 +26,7 @@ export function limitAs(type: string): (error: unknown) => never {
   }
 }
 
-/** For `catch` in a deletion, which succeeds if there is nothing to delete. */
+/** A `catch` handler that ignores MeshError NotFound, so that deleting something that does not exist succeeds. */
 export function ignoreNotFound(error: unknown): void {
   if (!(error instanceof MeshError && error.code === 'NotFound')) throw error
 }

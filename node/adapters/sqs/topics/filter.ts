@@ -8,13 +8,16 @@ const COMBINATIONS_MAX = 150
 const DEPTH_MAX = 32
 const STEPS_PER_DOTTED_KEY = 10
 
-/** The values of one key. Arrays are flattened. */
+/** The values that a message has for one key, split into scalars and nested objects. Arrays are flattened. */
 interface Field {
   readonly scalars: readonly Scalar[]
   readonly objects: readonly Fields[]
 }
 
-/** An object of the message. A key is read once, however many policies name it. */
+/**
+ * A message's attributes, or a JSON object in its body, as filters read it. The values of each key are cached, so they
+ * are extracted once however many policies name the key.
+ */
 class Fields {
   readonly isEmpty: boolean
   readonly hasDottedKeys: boolean
@@ -81,7 +84,7 @@ function valueIn({ type, value }: Attribute): unknown {
   return type.startsWith('Number') ? Number(value) : value
 }
 
-/** Undefined unless the text is JSON. */
+/** Parses JSON. Returns undefined if the text is not JSON. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)
@@ -90,13 +93,15 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Throws AwsError if the budget is used up. */
+/**
+ * A compiled filter policy: returns whether a message matches. Throws AwsError if the request's work budget is used up.
+ */
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
 /**
- * The objects of a message in which the policy's keys below one path are looked up. In a body, `{"a.b": 1}` means the
- * same as `{"a": {"b": 1}}`. So the scope for the path `a` has the object at that path, and also each ancestor with the
- * prefix that keys have there, here `a.`.
+ * The objects of a message in which a nested part of a filter policy looks up its keys. In a body, `{"a.b": 1}` means
+ * the same as `{"a": {"b": 1}}`. So the part below `a` looks for the key `b` in the object `a`, and also in the
+ * enclosing object with the prefix `a.`.
  */
 type Scope = readonly { readonly fields: Fields; readonly prefix: string }[]
 
@@ -105,11 +110,11 @@ type Entry = readonly [key: string, value: unknown, depth: number]
 
 interface Rule {
   readonly matches: (scope: Scope, budget: Budget) => boolean
-  /** The number of ways to choose one value for each key. */
+  /** The number of ways to choose one value for each key of the policy. SNS limits it, as a measure of complexity. */
   readonly combinations: number
 }
 
-/** Throws AwsError if the policy is invalid. */
+/** Compiles a filter policy on a message's body or on its attributes. Throws AwsError if the policy is invalid. */
 export function parseFilter(text: string, isOfBody: boolean): Filter {
   const policy = parseJson(text)
   if (!isObject(policy)) throw invalidPolicy('it must be a JSON object')
@@ -132,8 +137,9 @@ function entriesOf(policy: Readonly<Record<string, unknown>>, depth: number): En
 }
 
 /**
- * Compiles entries that must all match. `level` is the length of their path. Beyond `DEPTH_MAX` a dot is an ordinary
- * character, which bounds the recursion.
+ * Compiles keys of a filter policy into a rule that holds if all of them match. With `mayNest`, a dot in a key means
+ * nesting. `level` is the nesting level of these keys; from `DEPTH_MAX` on, a dot is an ordinary character, which
+ * bounds the recursion.
  */
 function allOf(entries: readonly Entry[], mayNest: boolean, level: number): Rule {
   const rules: Rule[] = []
@@ -164,7 +170,10 @@ function anyOf(rules: readonly Rule[]): Rule {
   }
 }
 
-/** In an array of objects, one object must match all keys. */
+/**
+ * Returns a rule that applies `inner` to the object under `key`. If the message has an array of objects there, a single
+ * one of them must match all of `inner`.
+ */
 function nestedRule(key: string, inner: Rule): Rule {
   const matches: Rule['matches'] = (scope, budget) => {
     const { objects } = fieldIn(scope, key, budget)

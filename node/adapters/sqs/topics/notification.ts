@@ -34,7 +34,7 @@ export interface Notification {
   readonly subject: string | undefined
   readonly attributes: Attributes
   readonly group: string | undefined
-  /** Undefined in a standard topic. */
+  /** The id by which a FIFO topic recognizes a repeated publish. Undefined in a standard topic. */
   readonly deduplicationId: string | undefined
 }
 
@@ -58,7 +58,10 @@ export function notificationOf(topic: Topic, input: NotificationInput): Notifica
   }
 }
 
-/** Throws for the faults for which SNS refuses a whole batch. An entry with any other fault fails alone. */
+/**
+ * Validates an entry of PublishBatch, and throws only for the faults for which SNS refuses the whole batch. An entry
+ * with any other fault fails later, without affecting the others.
+ */
 export function checkBatchEntry(topic: Topic, input: NotificationInput): void {
   attributesOf(input)
   if (input.Message) bodyOf(input.Message, input.MessageStructure)

@@ -38,11 +38,14 @@ import { subscribersOf } from './subscribers.ts'
 import { TO_PUBLISH, type Topic, topicArn, topicNamed, topicNameIn } from './topic.ts'
 
 /**
- * The most binding keys of other clients in one stored message. Such a key may have 255 bytes, and a destination
- * 65,535.
+ * The most routing keys in one stored message for bindings that are not SNS subscriptions. Such a key may have 255
+ * bytes, and the encoded destination, which holds all keys, 65,535.
  */
 const OTHER_KEYS_PER_MESSAGE = 128
-/** The most dead-letter queues that share one stored message. Each adds two names to the properties of the message. */
+/**
+ * The most dead-letter queues of subscriptions that share one stored message. It is limited because each adds two queue
+ * names to the properties of the message.
+ */
 const REDRIVES_PER_MESSAGE = 32
 
 const result = { MessageId: text, SequenceNumber: text }
@@ -111,12 +114,17 @@ async function prepare(
   return { messages, sendAlone, resultOf }
 }
 
-/** The bindings that share one stored message. */
+/**
+ * The bindings of a topic that get a publish in the same form and after the same delay, and so share a stored message.
+ */
 interface Recipients {
   readonly isRaw: boolean
   readonly delayMs: number
   readonly keys: string[]
-  /** Pairs of a dead-letter queue among the recipients, and the subscribed queue for which it stands in. */
+  /**
+   * Pairs of a dead-letter queue that gets the message, and the subscribed queue that it replaces while that is
+   * missing.
+   */
   readonly redrives: [string, string][]
 }
 

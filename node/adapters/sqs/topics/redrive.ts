@@ -1,4 +1,7 @@
-/** The redrive policy of a subscription: its dead-letter queue gets the messages while the subscription is suspended. */
+/**
+ * The redrive policy of a subscription: its dead-letter queue gets the messages while the subscription is suspended,
+ * which means that the subscribed queue does not exist.
+ */
 import { invalidParameter } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { isFifo, mayUse } from '../queues/names.ts'

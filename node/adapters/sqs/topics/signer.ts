@@ -66,7 +66,7 @@ export function isCertificatePath(path: string): boolean {
   return path.startsWith(PATH_PREFIX) && path.endsWith('.pem')
 }
 
-/** The certificate is public, so its request needs no login. */
+/** Returns the signing certificate in PEM if `path` is its path. It is public, so the request needs no login. */
 export async function certificateAt(host: Call['host'], path: string): Promise<string> {
   const signer = await signerOf(host)
   if (path === signer.path) return signer.certificate

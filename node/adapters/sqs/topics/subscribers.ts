@@ -35,12 +35,15 @@ export interface Subscribers {
    * names is used.
    */
   readonly redriveBindings: ReadonlyMap<string, readonly ReplicaBinding[]>
-  /** The keys of the bindings that other clients have made. */
+  /** The keys of the topic's bindings that SNS did not create, such as those of AMQP clients. */
   readonly otherKeys: ReadonlySet<string>
 }
 
 const subscribersByList = new WeakMap<readonly ReplicaBinding[], Subscribers>()
-/** What a binding is for. A binding that another client has made has neither field. */
+/**
+ * What a binding of a topic is: a `subscription`, or the binding to the dead-letter queue for the subscribed queue
+ * `redriveOf`. A binding that SNS did not create has neither field.
+ */
 type Role = { readonly subscription?: Subscription; readonly redriveOf?: string }
 const roles = new WeakMap<ReplicaBinding, Role>()
 
@@ -74,13 +77,13 @@ export function argumentsOf(stored: Stored): string {
   return fieldsText(new Map(Array.from(stored, ([name, value]) => [name, JSON.stringify(value)])))
 }
 
-/** Throws AwsError if the policy is invalid. */
+/** Compiles a subscription's filter policy, if it has one. Throws AwsError if the policy is invalid. */
 export function filterIn(stored: Stored): Filter | undefined {
   const policy = stored.get('FilterPolicy')
   return policy === undefined ? undefined : parseFilter(policy, stored.get('FilterPolicyScope') === 'MessageBody')
 }
 
-/** Undefined unless there is a redrive policy that names a queue. */
+/** Returns the name of the dead-letter queue in a subscription's redrive policy, or undefined if it names none. */
 export function deadLetterQueueIn(stored: Stored): string | undefined {
   const policy = parseJson(stored.get('RedrivePolicy') ?? '{}')
   const arn = isObject(policy) ? policy.deadLetterTargetArn : undefined

@@ -15,12 +15,15 @@ import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
 import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
 import { findTopic, hasPermission, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
 
-/** These limits bound the work for a publish. Concurrent calls may each add one more than a limit allows. */
+/**
+ * The limits on a topic's subscriptions and filter policies, which bound the work for a publish. Only the adapter
+ * checks them, so concurrent calls may each add one more than a limit allows.
+ */
 const SUBSCRIPTIONS_MAX = 10_000
 const FILTERS_MAX = 200
 /** The most attempts to unsubscribe. An attempt fails only if the subscription has changed meanwhile. */
 const ATTEMPTS_MAX = 20
-/** The stored value that names the user who subscribed. */
+/** The key under which a subscription stores the name of the user who created it. */
 const SUBSCRIBER = 'User'
 
 export const subscribe = operation({
@@ -62,9 +65,9 @@ function queueOf(protocol: string, endpoint: string): string {
 }
 
 /**
- * Creates or replaces the binding in one command, and keeps its key. So a message that is on its way arrives once, by
- * the previous or by the new attributes. Rejects with Conflict if the subscription is no longer `previous`. A suspended
- * subscription resumes if its queue exists.
+ * Creates or replaces a subscription's binding, in one command and with the same key. So a message that is being
+ * published arrives once, under either the previous or the new attributes. Rejects with Conflict if the subscription is
+ * no longer `previous`. A suspended subscription resumes if its queue exists.
  */
 async function bind(call: Call, topic: string, queue: string, stored: Stored, previous: Subscription | undefined) {
   checkEndpoint(call, topic, queue)
@@ -92,7 +95,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, pr
     .catch(limitAs('SubscriptionLimitExceeded'))
 }
 
-/** Throws unless the caller may use both the topic and the queue. */
+/** Looks a subscription up by its ARN. Throws unless the caller may use both its topic and its queue. */
 function findSubscription(call: Call, arn = ''): { topic: string; subscription: Subscription | undefined } {
   const [, name, id] = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]+):([^:]+)$/.exec(arn) ?? []
   if (name === undefined) {

@@ -6,10 +6,10 @@ import { retryConflicts, type Stored } from '../queues/stored.ts'
 import { exchangeNameOf } from '../subscription-identity.ts'
 
 const PROTOCOL = 'sns'
-/** The name of the stored value that has a topic's full name, if the name of its exchange was shortened. */
+/** The key under which a topic stores its full name, if that name was too long for its exchange and was shortened. */
 export const FULL_NAME = 'fullName'
 
-/** A topic, as the replica had it. */
+/** An SNS topic with its attributes and tags, at the time of the lookup in the local replica. */
 export interface Topic {
   /** The name of the topic's exchange. */
   readonly name: string
@@ -31,7 +31,10 @@ export function topicArn({ region, view }: Call, exchange: string): string {
   return `arn:aws:sns:${region}:${ACCOUNT}:${name}`
 }
 
-/** Returns the name of the exchange. Only the name counts, since programs have Amazon's ARNs in their code. */
+/**
+ * Returns the name of the exchange for a topic's ARN. Region and account are ignored, since programs have Amazon's ARNs
+ * in their code.
+ */
 export function topicNameIn(parameter: string, arn = ''): string {
   const name = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]{1,256})$/.exec(arn)?.[1]
   if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a topic, and is ${quoted(arn)}.`)
@@ -55,7 +58,7 @@ export function findTopic(call: Call, name: string, permissions: Permissions): T
   throw new AwsError('AuthorizationError', message, 403)
 }
 
-/** `missing` is the type of the error if there is no such topic. */
+/** Like `findTopic`, but throws an AwsError of the type `missing` if the topic does not exist. */
 export function topicNamed(call: Call, name: string, permissions: Permissions, missing = 'NotFound'): Topic {
   const topic = findTopic(call, name, permissions)
   if (topic === undefined) throw new AwsError(missing, `The topic does not exist: ${quoted(name)}.`, 404)
