@@ -95,8 +95,8 @@ export class Users {
   readonly #byAccessKey = new Map<string, StoredUser>()
   #patterns = 0
   /**
-   * The number of queues that each user has created, for the quota. The count outlasts the deletion of the user, as
-   * does the count of sessions in `connections`.
+   * The number of queues and streams that each user has created, for the quota. The count outlasts the deletion of the
+   * user, as does the count of sessions in `connections`.
    */
   readonly queues = new Tally()
   /** Number of attached sessions by the name of their user. */

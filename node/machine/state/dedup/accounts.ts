@@ -70,8 +70,8 @@ export class DedupAccounts {
   }
 
   /**
-   * Invalidates all dedup ids of a deleted queue, so that they count toward no limit. It takes one step for each user
-   * who has ids there.
+   * Invalidates all dedup ids of a queue or stream that was deleted or purged, so that they count toward no limit. It
+   * takes one step for each user who has ids there.
    */
   release(queue: number): void {
     for (const account of this.#open.get(queue)?.values() ?? []) {

@@ -9,9 +9,9 @@
  * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a
  * capture can share the pages.
  *
- * An id is *released* when its queue is deleted, or when its message is removed by that id. A released id is not found
- * and counts for no limit, but its row stays. When half of all rows are released, an incremental sweep drops them and
- * copies the other rows to new pages.
+ * An id is *released* when its queue is deleted or purged, or when its message is removed by that id. A released id is
+ * not found and counts for no limit, but its row stays. When half of all rows are released, an incremental sweep drops
+ * them and copies the other rows to new pages.
  */
 import { partitionPoint } from '../../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './accounts.ts'
@@ -35,7 +35,7 @@ export interface AddressedMessage extends FirstMessage {
 export interface DedupOwner {
   /** The name of the user who published the message. Empty if there is none. */
   readonly user: string
-  /** True if the id's queue was deleted or its message was removed. The id then counts against no quota. */
+  /** True if the id's queue was deleted or purged, or its message was removed. The id then counts against no quota. */
   readonly isReleased: boolean
 }
 
@@ -251,7 +251,7 @@ export class DedupIds {
     this.#considerSweep()
   }
 
-  /** Invalidates the dedup ids of all messages that were sent to this queue by name, because the queue is deleted. */
+  /** Invalidates the dedup ids of the messages sent by name to this queue or stream, when it is deleted or purged. */
   release(queue: number): void {
     this.accounts.release(queue)
     this.#considerSweep()
