@@ -31,9 +31,9 @@ export interface RaftStatus extends RoleChange {
   readonly doubt: number
   /** The target of the leadership transfer in progress. */
   readonly transferee: NodeId | undefined
-  /** Undefined until the cluster is bootstrapped and this node holds its first entry. */
+  /** The members of the cluster. Undefined until the cluster is bootstrapped and this node holds its first entry. */
   readonly membership: Membership | undefined
-  /** False for learners, and for a wiped directory under a known id. */
+  /** Whether this node may vote. False for a learner, and for a voter's id that runs with a wiped data directory. */
   readonly isVoter: boolean
   /**
    * Whether the newest membership in this node's log lists this node. It is false while the log holds no membership,

@@ -13,11 +13,11 @@ export class Ticker {
   #countedMs = 0
   /** The number of ticks from #countedMs until the timer is due. Infinity while no timer is set. */
   #timerTicks = Number.POSITIVE_INFINITY
-  /** True after the timer has fired, until `onDue` is called in the same turn. */
+  /** True between the firing of the timer and the deferred call of `onDue`. No new timer is set meanwhile. */
   #isFired = false
   #cancelTimer: (() => void) | undefined
 
-  /** `onDue` gets the number of ticks since the last count. */
+  /** `onDue` is called when a timer from `wakeIn` fires, with the number of ticks that `count` has not returned yet. */
   constructor(clock: Clock, tickMs: number, onDue: (ticks: number) => void) {
     this.#clock = clock
     this.#tickMs = tickMs

@@ -12,7 +12,9 @@ export type Outcome = 'not-applied' | 'applied' | 'unknown'
 interface ErrorKind {
   readonly meaning: string
   readonly retryable: boolean
-  /** The default outcome. The code that throws the error may override it. */
+  /**
+   * Whether an operation that fails with this code took effect, unless the code that throws the error says otherwise.
+   */
   readonly outcome: Outcome
 }
 

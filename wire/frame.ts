@@ -9,9 +9,9 @@
 /** Version of the client protocol. It comes first in hello and welcome. */
 export const PROTOCOL_VERSION = 1
 
-/** Never renumber: log frames are on disk. */
+/** The first byte of each frame, which says what the frame is. Never renumber the kinds: log frames are on disk. */
 export const FrameKind = {
-  // log frames, client → node
+  // Log frames, which become part of log entries. A client sends the first five kinds.
   publish: 1,
   settle: 2,
   control: 3,
@@ -26,21 +26,21 @@ export const FrameKind = {
    * send it.
    */
   refusedPublish: 17,
-  /** A log frame with a run of a schedule, which a leader proposes. A client may not send it. */
+  /** A log frame with which the leader publishes the due message of a schedule. A client may not send it. */
   fire: 18,
   /**
    * A log frame with messages from a stream segment for a stream group, which a leader proposes. A client may not send
    * it.
    */
   backfill: 19,
-  // client → node
+  // Frames from a client that its node handles without the log.
   hello: 32,
   request: 33,
   reply: 34,
   query: 35,
   leave: 36,
   broadcast: 37,
-  // node → client
+  // Frames from a node to a client.
   welcome: 64,
   confirm: 65,
   outcome: 66,
@@ -58,14 +58,14 @@ export const FrameKind = {
   suspended: 79,
   removed: 80,
   heard: 81,
-  // both ways
+  // Both sides send heartbeats, to show that the connection is alive.
   heartbeat: 96,
 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
 
 /**
- * Version of the layout of log frames. Each log frame contains it, since log frames are stored. Frames with messages may
- * also have version 2 (wire/frames/publish-header.ts).
+ * Version of the layout of log frames. Each log frame contains it, since log frames are stored. Frames with messages
+ * may also have version 2 (wire/frames/publish-header.ts).
  */
 export const LOG_FRAME_VERSION = 1
 
@@ -92,7 +92,7 @@ export const logHeader = {
   tableBytes: (view: DataView, at: number) => view.getUint32(at + 44, true),
 } as const
 
-/** The fields of the header that the sender's session determines. */
+/** The fields of a log frame's header that come from the sender's session and not from the frame's content. */
 export interface FrameStamp {
   readonly group: number
   readonly session: number
@@ -135,7 +135,10 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** Copies a log frame for another attachment of its session. The content and the sequences stay the same. */
+/**
+ * Copies a log frame with a new `epoch` and `seen`, so that it can be resent after its session has attached again. The
+ * content and the sequences stay the same.
+ */
 export function restampLogFrame(frame: Uint8Array, epoch: number, seen: number): Uint8Array {
   const copy = new Uint8Array(frame)
   const view = viewOf(copy)

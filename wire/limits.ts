@@ -18,9 +18,9 @@ export const limits = {
    * alone.
    */
   frameBytesTarget: 256 * 1024,
-  /** A larger publish frame is rejected. One message of full size fits, with its header and topic. */
+  /** The size limit of a publish frame, bytes. One message of full size fits, with its header and topic. */
   frameBytesMax: 16 * 1024 * 1024 + 256 * 1024,
-  /** The size limit of all other log frames, and of publish frames before machine version 4, bytes. */
+  /** The size limit of settle and control frames, and of publish frames before machine version 4, bytes. */
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
   /** Messages in one publish frame. The number of a message must fit into 20 bits of its position. */
   frameMessagesMax: 8192,
@@ -42,9 +42,9 @@ export const limits = {
   prefetchMax: 10_000,
   /** Unsettled deliveries of any consumer. */
   consumerPrefetchMax: 100_000,
-  /** Unsettled deliveries of all consumers of one channel. */
+  /** The highest prefetch limit that the consumers of one channel, as in AMQP, may share. */
   channelPrefetchMax: 65_535,
-  /** Channels of one session that have consumers or a limit. */
+  /** AMQP-style channels of one session that have consumers or a prefetch limit. */
   channelsPerSessionMax: 2047,
   /** Messages that one receive may return. */
   receiveMessagesMax: 1_000,
@@ -54,7 +54,7 @@ export const limits = {
   consumersPerSessionMax: 50_000,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
-  /** SQS receives that hold detached deliveries. They do not count toward the limit of any session. */
+  /** SQS receives whose messages are still in flight. They do not count toward the limit of any session. */
   receivesMax: 200_000,
   /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
   receivesPerQueueMax: 120_000,
@@ -71,9 +71,12 @@ export const limits = {
   listenersPerSessionMax: 1024,
   /** Request-reply listeners of all sessions. */
   listenersMax: 200_000,
-  /** Outcomes that a session keeps until the client reports that it has seen them. */
+  /** Errors and results of publishes and commands that a session stores until its client reports that it has them. */
   outcomesPerSessionMax: 4096,
-  /** Outcomes that all sessions keep together. Beyond it each session may still keep a few. */
+  /**
+   * Errors and results that all sessions together store for their clients. Beyond this limit each session may still
+   * store a few, so that no client can block another.
+   */
   outcomesMax: 500_000,
   sessionsMax: 100_000,
   queuesMax: 100_000,
@@ -116,7 +119,7 @@ export const limits = {
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
-  /** Single messages that one query lists or locates, and that one command names. */
+  /** Messages that one query lists or locates, and message handles in one command such as `removeMessages`. */
   namedMessagesMax: 100,
   /** Partitions of all streams together. */
   partitionsMax: 1_000,
@@ -172,8 +175,8 @@ export const limits = {
   returnedMessagesMax: 10_000,
   returnedBytesMax: 16 * 1024 * 1024,
   /**
-   * How many of the oldest messages of a Redis list can be read without removing them, and how many messages one
-   * operation may remove from the list.
+   * How many of the oldest messages of a Redis list can be read without removing them, and (`removedMessagesMax`) how
+   * many one LREM may remove.
    */
   peekedMessagesMax: 100_000,
   removedMessagesMax: 500,
@@ -196,7 +199,7 @@ export const limits = {
   membersPerConsumerGroupMax: 1_000,
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
-  /** The metadata of a member for one protocol, and its assignment, bytes. */
+  /** Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. */
   memberDataBytesMax: 64 * 1024,
   /** The committed offsets of all Kafka consumer groups, and the characters of one offset's metadata. */
   committedOffsetsMax: 200_000,
@@ -208,15 +211,15 @@ export const limits = {
   consumerGroupCharactersMax: 128 * 1024 * 1024,
   charactersPerConsumerGroupMax: 16 * 1024 * 1024,
   /**
-   * Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and have the same
-   * attributes.
+   * Batches of delayed messages in all streams. A batch is up to 64 KiB of messages that were published together and
+   * have the same attributes.
    */
   delayedBatchesMax: 500_000,
   /** The range of `segmentBytes` of a stream. The upper end is the default. */
   segmentBytesMin: 16 * 1024,
   segmentBytesMax: 128 * 1024 * 1024,
   schedulesMax: 10_000,
-  /** The message of one schedule, and those of all schedules, bytes. */
+  /** The size of one schedule's message, and the total size of the messages of all schedules, bytes. */
   scheduleMessageBytesMax: 64 * 1024,
   schedulesBytesMax: 16 * 1024 * 1024,
   /** Shortest interval of a schedule, milliseconds. */
@@ -229,7 +232,8 @@ export const limits = {
   /** The encoded return value, error or progress of one job, bytes. */
   resultBytesMax: 64 * 1024,
   /**
-   * The results of all queues, bytes. Beyond it, the queue whose results are largest in total loses its oldest results.
+   * The total size of the stored job results of all queues, bytes. Beyond it, the queue whose results are largest in
+   * total loses its oldest results.
    */
   resultsBytesMax: 1024 * 1024 * 1024,
   /** A smaller result counts as this many bytes, so `resultsBytesMax` also bounds the number of results. */
@@ -242,17 +246,20 @@ export const limits = {
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
   /** Stored deduplication ids. */
   dedupIdsMax: 1_000_000,
-  /** Characters of these ids and of the destinations of their messages. */
+  /** Characters of all stored deduplication ids and of the destinations of their messages. */
   dedupCharactersMax: 64 * 1024 * 1024,
 } as const
 
-/** How clients and nodes keep within `outcomesPerSessionMax`. The machine does not read these. */
+/**
+ * Flow control that keeps a session's stored errors and results (outcomes) below `outcomesPerSessionMax`. Clients and
+ * nodes use these values; the state machine does not.
+ */
 export const outcomeFlow = {
-  /** A client reports what it has seen once the cluster keeps this many outcomes for it. */
+  /** Once the cluster stores this many outcomes for a client, the client reports which it has got, which frees them. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
   /**
-   * Once a client has got `reportedFrom` outcomes, it sends this many further messages with no more of them unconfirmed
-   * than `outcomesPerSessionMax`.
+   * A client that has got `reportedFrom` errors or results is likely to get more. So for this many further messages it
+   * keeps at most `outcomesPerSessionMax` unconfirmed, and the session has room for all their outcomes.
    */
   limitedMessages: 8 * limits.outcomesPerSessionMax,
 } as const
@@ -269,5 +276,5 @@ export const defaults = {
   maxBytes: 64 * 1024 * 1024,
 } as const
 
-/** Timers of browsers and of Node count in 31 bits. A longer timer would fire at once. */
+/** The longest delay of a timer. Browsers and Node store it in 31 bits, and fire a longer timer at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1

@@ -1,9 +1,12 @@
 /**
- * Makes `instanceof` work across copies of the SDK. A process has two copies when a service imports `meshmq-client`, and
- * its test gets a client from `meshmq/testing`.
+ * Makes `instanceof` work across copies of the SDK. A process has two copies when a service imports `meshmq-client`,
+ * and its test gets a client from `meshmq/testing`.
  */
 
-/** Lets the class recognize the instances of every class that is shared under this name. Subclasses stay distinct. */
+/**
+ * Makes `instanceof shared` true also for instances of any other copy of the class that is registered under `name`.
+ * `instanceof` with a subclass works as usual.
+ */
 export function shareClass(shared: abstract new (...args: never[]) => object, name: string): void {
   const brand = Symbol.for(`meshmq.${name}`)
   Object.defineProperty(shared.prototype, brand, { value: true })

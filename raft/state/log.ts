@@ -10,12 +10,12 @@ import { invariant } from '../base/invariant.ts'
 import type { RecoveredLog, SnapshotMark } from '../base/ports.ts'
 import type { Entry, LogIndex, Term } from '../base/types.ts'
 
-/** The cost of an entry beside its data. It is counted so that empty entries fill windows and caches too. */
+/** The bytes that an entry counts in addition to its data, so that empty entries fill caches and send windows too. */
 const ENTRY_OVERHEAD_BYTES = 64
 
-/** Each eviction frees an eighth of the cache, so that many appends share the cost of moving the rest. */
+/** An eviction shrinks the entry cache to this share of its limit, so that many appends share one array move. */
 const EVICT_TO = 7 / 8
-/** The cache keeps this much even if no reader lags. */
+/** Up to this size the entry cache evicts no applied entries merely because no reader needs them. */
 const CACHE_BYTES_MIN = 2 * 1024 * 1024
 /**
  * The entry cache keeps this many times as many applied entries as its slowest reader has needed, so that the reader's
@@ -32,7 +32,10 @@ export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES
 }
 
-/** Returns the end of the entries from `start` on that fit into `bytesMax`. The first one always fits. */
+/**
+ * Returns the array index after the last entry that fits into `bytesMax`, counting from `start`. The first entry is
+ * always included.
+ */
 export function endOfRange(entries: readonly Entry[], start: number, bytesMax: number): number {
   let end = start + 1
   let bytes = entryBytes(entries[start]!)
@@ -44,13 +47,15 @@ export function endOfRange(entries: readonly Entry[], start: number, bytesMax: n
   return end
 }
 
-/** The position of an entry, after which a log continues. */
+/** Identifies the log entry after which a log continues, such as the last entry that a checkpoint reflects. */
 export interface LogPosition {
   readonly index: LogIndex
   readonly term: Term
 }
 
 /**
+ * The Raft log as the core sees it. Its *base* is the last compacted entry.
+ *
  * Invariants:
  * 1. Entries in memory are consecutive and end at lastIndex. Some may be below the base, since the cache keeps
  *    compacted entries.
@@ -74,7 +79,7 @@ export class RaftLog {
    */
   #ranges: { readonly firstIndex: LogIndex; readonly term: Term }[]
   #baseIndex: LogIndex
-  /** True from a reset of the log until a Ready has submitted that reset to storage. */
+  /** True from a reset (emptying) of the log until the driver is told to reset the stored log too. */
   #isResetPending = false
   #lastIndex: LogIndex
   #submittedIndex: LogIndex
@@ -83,7 +88,8 @@ export class RaftLog {
   #appliedIndex: LogIndex
 
   /**
-   * The state machine was restored from `checkpoint`. The log must reach it, and hold everything that comes after it.
+   * Continues the log that storage has recovered. If the state machine was restored from `checkpoint`, the log must
+   * reach the checkpoint's index and hold every entry after it.
    */
   constructor(recovered: RecoveredLog, memoryBytesMax: number, checkpoint?: SnapshotMark) {
     const { firstIndex, lastIndex, baseTerm, termRanges, hardState } = recovered
@@ -102,8 +108,8 @@ export class RaftLog {
     this.#memoryFirst = lastIndex + 1
     this.#submittedIndex = lastIndex
     this.#persistedIndex = lastIndex
-    // A torn batch may have lost entries that its hard state already counted as committed. The commit index is then
-    // lowered to the log's end.
+    // A write that a crash cut short may have stored the commit index, but not all entries up to it. The commit index
+    // is then lowered to the log's end.
     this.#commitIndex = Math.max(Math.min(hardState.commit, lastIndex), start)
     this.#appliedIndex = start
     const startTerm = checkpoint?.term ?? 0
@@ -155,8 +161,8 @@ export class RaftLog {
   }
 
   /**
-   * Position in #ranges of the range that contains `index`, which must not be before the base. Nearly always it is the
-   * last range, so that one is tried first.
+   * Returns the array index in `#ranges` of the range of same-term entries that contains the log index `index`, which
+   * must not be compacted. Nearly always it is the last range, so that one is tried first.
    */
   #rangeOf(index: LogIndex): number {
     let high = this.#ranges.length - 1
@@ -189,7 +195,10 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex)
   }
 
-  /** How many of these entries, from the first on, this log holds with the same terms or has compacted (trap 29). */
+  /**
+   * Counts the leading entries of an append that this log already has: it holds them with the same term, or has
+   * compacted them, which proves that they match (trap 29).
+   */
   countHeld(entries: readonly Entry[]): number {
     const differing = entries.findIndex(
       (entry) => this.termAt(entry.index) !== entry.term && entry.index > this.#baseIndex,
@@ -242,7 +251,7 @@ export class RaftLog {
 
   /**
    * Empties the log, which then continues after `base`. A durable checkpoint reflects everything up to the base (§7).
-   * Until storage has synced this, a crash brings back the previous log, whose committed part is still valid.
+   * Until storage has synced the reset, a crash brings back the previous log, whose committed part is still valid.
    */
   reset(base: LogPosition): void {
     invariant(
@@ -266,14 +275,17 @@ export class RaftLog {
     return this.#isResetPending
   }
 
-  /** Returns the new base if the reset is not submitted to storage yet, and marks it as submitted. */
+  /**
+   * If the log was emptied for a checkpoint and storage has not been told yet, returns the entry after which the log
+   * continues, and marks the reset as submitted.
+   */
   takeReset(): LogPosition | undefined {
     if (!this.#isResetPending) return undefined
     this.#isResetPending = false
     return { index: this.#baseIndex, term: this.#ranges[0]!.term }
   }
 
-  /** Undefined if the entry is not in memory. */
+  /** Returns the entry if it is in memory. The cache grows if the read shows that a reader lags. */
   entry(index: LogIndex): Entry | undefined {
     this.#noteRead(index)
     return this.#entries[index - this.#memoryFirst]
@@ -358,7 +370,7 @@ export class RaftLog {
     }
   }
 
-  /** Drops synced entries up to `last`, until the rest has at most `bytes`. */
+  /** Drops the oldest synced entries from memory, at most up to the index `last`, until the cache is within `bytes`. */
   #drop(last: LogIndex, bytes: number): void {
     const droppable = Math.min(this.#persistedIndex, last) + 1 - this.#memoryFirst
     let count = 0

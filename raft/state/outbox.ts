@@ -1,12 +1,12 @@
 /**
- * Collects the core's outgoing messages, read results and load requests for the next Ready. The outbox decides which
- * messages wait for a sync. It sends nothing itself.
+ * Collects what the Raft core asks its driver to do next (the next `Ready`): messages to send, results of reads, and
+ * entries to load from disk. The outbox decides which messages wait for a sync. It sends nothing itself.
  */
 import type { Message } from '../base/message.ts'
 import type { InstallOffer } from '../base/ports.ts'
 import type { LoadRequest, ReadResult } from '../base/ready.ts'
 
-/** A message without its envelope. */
+/** A Raft message without sender, receiver and term, which `RaftState.send` adds. */
 export type MessageBody = Unaddressed<Message>
 type Unaddressed<M> = M extends Message ? Omit<M, 'from' | 'to' | 'fromIncarnation' | 'toIncarnation' | 'term'> : never
 

@@ -21,6 +21,8 @@ const INFLIGHT_APPENDS_MAX = 256
 export type PeerMode = 'probe' | 'replicate' | 'install'
 
 /**
+ * The leader's replication state for one peer. A *doubt* is a peer's report that it may have lost synced state.
+ *
  * Invariants:
  * 1. matchIndex < nextIndex. matchIndex never decreases within a term, unless the peer reports a doubt or rejects an
  *    entry that it had acknowledged.
@@ -37,11 +39,17 @@ export class Progress {
    * in raft/roles/follower.ts).
    */
   confirmedIndex: LogIndex = 0
-  /** True from a reconnect until the peer acknowledges entries again. Its directory may be an older copy. */
+  /**
+   * True from a reconnect until the peer acknowledges entries again. Only then may a rejection of acknowledged entries
+   * be real, since the peer may have restarted from an older copy of its data directory.
+   */
   #hasReconnected = false
   /** The next entry to send. */
   nextIndex: LogIndex
-  /** In probe mode: true while the probe is in flight, until its response or the next heartbeat response arrives. */
+  /**
+   * True while the one append that probes for the end of the peer's log is in flight: until its response or the next
+   * heartbeat response arrives.
+   */
   probeSent = false
   /**
    * True while the driver reads entries for this peer. Nothing is sent meanwhile, so that the appends stay in order.
@@ -51,24 +59,30 @@ export class Progress {
   sentCommit: LogIndex = 0
   /** The tick at which the leader sends the peer a newer commit index, if no append has carried it by then. */
   noticeTick = Number.POSITIVE_INFINITY
-  /** The tick of this peer's last response in this term (CheckQuorum). */
+  /** The tick of this peer's last response in this term. A leader steps down if too few peers respond (CheckQuorum). */
   activeTick: number
-  /** The highest ReadIndex round that this peer has confirmed. */
+  /** The highest round of linearizable reads (ReadIndex) for which this peer has confirmed the leader's leadership. */
   confirmedRound = 0
   /**
-   * The doubt that the peer has reported in this term; 0 if there is none. It increases with each new doubt. See
-   * raft/roles/doubt.ts for this field and the next two.
+   * The number of the newest possible loss of synced state (a *doubt*, raft/roles/doubt.ts) that the peer has reported
+   * in this term; 0 if there is none. Each new loss has a higher number.
    */
   doubt = 0
-  /** Whether the peer's responses count for commits, the lease and reads. */
+  /**
+   * Whether the peer's responses count for commits, the leader lease and reads. They do not while the peer may have
+   * lost synced state.
+   */
   counts = true
-  /** While the peer is in doubt: it is trusted again when it holds this entry and the entry is committed. */
+  /** A peer that may have lost synced state is trusted again when it holds this entry and the entry is committed. */
   provingIndex: LogIndex = 0
   /** The leader's tick count at which a removed peer stops getting the log; Infinity for members. */
   dropTick = Number.POSITIVE_INFINITY
-  /** In install mode: an entry that the leader's disk can no longer read, although the log still holds it; else 0. */
+  /**
+   * An entry that the peer needs and that the leader's disk can no longer read, although it is not compacted; else 0.
+   * The peer then needs a checkpoint that covers this entry.
+   */
   unreadableIndex: LogIndex = 0
-  /** In install mode: the leader's tick count at the last offer. */
+  /** The tick at which the leader last offered this peer a checkpoint. */
   #offeredTick = Number.NEGATIVE_INFINITY
   readonly #inflight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = []
   #inflightBytes = 0
@@ -85,7 +99,10 @@ export class Progress {
     return this.#inflightBytes
   }
 
-  /** Whether an append may be sent now. If the window is not full, it takes one more append of any size. */
+  /**
+   * Whether an append may be sent to the peer now. While the appends in flight are below their limits, one more of any
+   * size is allowed.
+   */
   get maySend(): boolean {
     if (this.loading) return false
     if (this.mode === 'install') return false
@@ -93,7 +110,7 @@ export class Progress {
     return this.#inflightBytes < this.#inflightBytesMax && this.#inflight.length < INFLIGHT_APPENDS_MAX
   }
 
-  /** An append that ends at `lastIndex` was sent. */
+  /** Records that an append which ends at `lastIndex` was sent to the peer and is now in flight. */
   sent(lastIndex: LogIndex, bytes: number): void {
     if (this.mode === 'probe') {
       this.probeSent = true
@@ -118,8 +135,8 @@ export class Progress {
   }
 
   /**
-   * In install mode: whether a checkpoint may be offered now, `intervalTicks` after the last offer. If so, the offer
-   * counts as made.
+   * Whether the leader may offer the peer a checkpoint now, which it does at most every `intervalTicks`. If so, the
+   * offer is recorded as made.
    */
   takeOffer(tick: number, intervalTicks: number): boolean {
     if (tick - this.#offeredTick < intervalTicks) return false
@@ -128,8 +145,8 @@ export class Progress {
   }
 
   /**
-   * The peer holds `index` and everything before it. The leader's log begins after `baseIndex`. Returns true if
-   * matchIndex has advanced.
+   * Records that the peer has acknowledged all entries up to `index`, and returns true if `matchIndex` has advanced.
+   * `baseIndex` is the leader's last compacted entry: a peer below it still needs a checkpoint.
    */
   accepted(index: LogIndex, baseIndex: LogIndex): boolean {
     const hasAdvanced = index > this.matchIndex
@@ -137,15 +154,17 @@ export class Progress {
     this.confirmedIndex = Math.max(this.confirmedIndex, index)
     if (index >= this.matchIndex) this.#hasReconnected = false
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
-    // A stale response may acknowledge less than is known or needed. It ends neither a probe nor an install.
+    // A stale response may acknowledge less than `matchIndex`, or less than the peer needs to do without a checkpoint.
+    // Such a response must not switch the peer to the mode `replicate`.
     if (this.mode === 'replicate') this.#free(index)
     else if (index >= (this.mode === 'probe' ? this.matchIndex : this.#neededIndex(baseIndex))) this.#enter('replicate')
     return hasAdvanced
   }
 
   /**
-   * The peer has rejected an append that followed `rejectedIndex`, and its hint proposes `proposedNext` as the next
-   * index. Returns false if the response is stale, or if the entry at `proposedNext` is compacted.
+   * Handles the peer's rejection of the append that followed the entry `rejectedIndex`. The peer's hint proposes to
+   * continue at `proposedNext`. Returns false and changes nothing if the response is stale, or if the peer still needs
+   * a checkpoint.
    */
   rejected(rejectedIndex: LogIndex, proposedNext: LogIndex, baseIndex: LogIndex): boolean {
     if (rejectedIndex <= this.matchIndex) return this.#handleLostEntries(rejectedIndex, proposedNext)
@@ -182,8 +201,8 @@ export class Progress {
   }
 
   /**
-   * Appends in flight may be lost, so the peer is probed again: after the last known match, or at the index of an
-   * unfinished probe.
+   * Call it when the link to the peer was lost or is new. Appends in flight may be lost, so the peer is probed again:
+   * after the last known match, or at the index of an unfinished probe.
    */
   restart(): void {
     this.#hasReconnected = true
@@ -197,8 +216,8 @@ export class Progress {
   }
 
   /**
-   * The peer may have lost entries that it was known to hold. The end of its log is unknown again, and the leader
-   * probes for it below `provingIndex`.
+   * Records the peer's report that it may have lost entries that it was known to hold. The end of its log is unknown
+   * again, so the leader probes for it, backward from `provingIndex`.
    */
   enterDoubt(doubt: number, provingIndex: LogIndex, counts: boolean): void {
     invariant(doubt > this.doubt, () => `doubt ${doubt} after ${this.doubt}`)
@@ -212,7 +231,9 @@ export class Progress {
     this.nextIndex = provingIndex
   }
 
-  /** The index that the peer must hold before entries can follow. */
+  /**
+   * The index up to which the peer needs a checkpoint, since the leader has compacted those entries or cannot read one.
+   */
   #neededIndex(baseIndex: LogIndex): LogIndex {
     return Math.max(baseIndex, this.unreadableIndex)
   }

@@ -11,7 +11,7 @@
 import type { Member } from '../base/membership.ts'
 import type { LogIndex } from '../base/types.ts'
 
-/** The most pending requests. Beyond it the leader rejects requests, and the requester retries. */
+/** The most linearizable reads that may wait at the leader. It rejects further ones, and the requester retries. */
 const PENDING_READS_MAX = 10_000
 
 /** A read request. `from` is undefined for a request of the leader's own node. */
@@ -27,12 +27,15 @@ interface Round {
   readonly requests: readonly PendingRead[]
 }
 
-/** Invariant: round numbers increase, so that a response to an earlier round never confirms a later one. */
+/**
+ * The linearizable reads that wait at the leader, in numbered rounds of heartbeats. Invariant: round numbers increase,
+ * so that a response to an earlier round never confirms a later one.
+ */
 export class ReadIndexQueue {
   #waiting: PendingRead[] = []
   readonly #rounds: Round[] = []
   #open = 0
-  /** The number of the newest round; heartbeats carry it. */
+  /** The number of the newest round of reads. Heartbeats carry it, so that their responses confirm that round. */
   lastRound = 0
 
   get hasWaiting(): boolean {
@@ -47,14 +50,20 @@ export class ReadIndexQueue {
     return true
   }
 
-  /** Begins a round for all waiting requests. The heartbeats that carry its number must be sent after this call. */
+  /**
+   * Groups all waiting reads into a new round, which gets `commitIndex` once a quorum confirms the leadership. The
+   * heartbeats that carry the round's number must be sent after this call.
+   */
   beginRound(commitIndex: LogIndex): void {
     this.lastRound++
     this.#rounds.push({ number: this.lastRound, index: commitIndex, requests: this.#waiting })
     this.#waiting = []
   }
 
-  /** A quorum has confirmed all rounds up to `round`. Calls `respond` for each request of these rounds. */
+  /**
+   * A quorum has confirmed the leadership for all rounds of reads up to `round`. Calls `respond` for each of their
+   * requests, with the index that the reader must apply first.
+   */
   confirm(round: number, respond: (add: PendingRead, index: LogIndex) => void): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.number <= round) {
       const confirmed = this.#rounds.shift()!

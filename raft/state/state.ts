@@ -19,7 +19,7 @@ import { type PendingRead, ReadIndexQueue } from './read-index.ts'
 export interface Vote {
   readonly voter: Member
   readonly granted: boolean
-  /** The doubt that the voter reported; 0 if there is none. */
+  /** The number by which the voter reported a possible loss of synced state (raft/roles/doubt.ts); 0 if none. */
   readonly doubt: number
 }
 
@@ -28,11 +28,13 @@ interface Transfer {
   readonly to: Member
   /** The tick at which the leader aborts the transfer. */
   readonly deadlineTick: number
-  /** The tick of the last TimeoutNow. It is resent periodically, since messages can be lost. */
+  /** The tick of the last TimeoutNow, which tells the target to campaign. It is resent, since messages can be lost. */
   readonly sentTick: number
 }
 
 /**
+ * The state of one Raft member: its term, vote, role and log, and on a leader the progress of the peers.
+ *
  * Invariants:
  * 1. The term never decreases.
  * 2. A vote, once given, is constant within its term.
@@ -55,27 +57,31 @@ export class RaftState {
 
   /** The current term. It never decreases (invariant 1). */
   #term: Term
-  /** The id that got this term's vote; '' if none did. Invariant 2. */
+  /** The id of the node that got this node's vote in the current term; '' if none did. It is constant once set. */
   #vote: NodeId | ''
-  /** The incarnation that got the vote. Known only if the vote was given since this process began. */
+  /** The member, with its incarnation, that got this term's vote. It is not stored, so a restart forgets it. */
   #votedFor: Member | undefined
   #role: Role = 'follower'
   /** The current leader, as far as this node knows. */
   #leader: Member | undefined
-  /** The member that was accepted as leader in the current term, whether it is still alive or not. Invariant 3. */
+  /**
+   * The member that was accepted as leader in the current term, even if it has died since. It is kept to check that a
+   * term never has two leaders.
+   */
   #leaderOfTerm: NodeId | undefined
   /** The newest durable checkpoint of the state machine. Invariant: the log holds every entry after it. */
   checkpoint: SnapshotMark | undefined
   /** Not 0 if this node may have lost synced state (raft/roles/doubt.ts). */
   #doubt: number
   /**
-   * True from the proof of a data loss until the new doubt is recorded durably. The node sends nothing during that
-   * time.
+   * True from the proof that this node has lost synced state until storage has recorded that loss durably. The node
+   * sends nothing during that time.
    */
   isRecordingDoubt = false
   /**
    * The highest commit index in the current leader's heartbeats. It covers only entries that this node itself had
-   * acknowledged in this term, perhaps before a restart.
+   * acknowledged in this term, perhaps before a restart. So a conflicting entry at or below this index proves that this
+   * node has lost data.
    */
   confirmedCommit: LogIndex = 0
   /** Ticks since this process began. */
@@ -87,7 +93,10 @@ export class RaftState {
 
   /** On a leader: the progress of each peer that gets the log. Empty on other nodes. */
   progress: readonly Progress[] = []
-  /** On a leader: the progress of each voter; undefined is the leader itself. Invariant: matches the membership. */
+  /**
+   * On a leader: the progress of each voter of the current membership, from which quorums are computed. An undefined
+   * item stands for the leader itself.
+   */
   electorate: Electorate<Progress | undefined> = { voters: [], votersOutgoing: [] }
   /** On a leader: the leadership transfer in progress. */
   transfer: Transfer | undefined
@@ -97,7 +106,7 @@ export class RaftState {
    * entry and serves no read.
    */
   leadIndex: LogIndex = 0
-  /** On a leader: the bytes of its own uncommitted entries (trap 44). */
+  /** On a leader: the bytes of its own uncommitted entries. Above a limit it accepts no proposals (trap 44). */
   uncommittedBytes = 0
   heartbeatElapsedTicks = 0
   /** On a leader: there may be appends to send. */
@@ -113,16 +122,16 @@ export class RaftState {
     this.bootstrapMachineVersion = options.bootstrapMachineVersion
     this.bootstrapped = options.bootstrapped === true
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
-    // A node in doubt may hold old versions of entries that were replaced later. The stored commit index may mean the
-    // new versions, so it is not used.
+    // A node that may have lost synced state (a *doubt*) may hold old versions of entries that were replaced later. The
+    // stored commit index may refer to the new versions, so it is not used.
     this.#doubt = options.doubt ?? 0
     const commit = this.#doubt === 0 ? hardState.commit : 0
     const recovered = { ...options.recovered, hardState: { ...hardState, commit } }
     this.log = new RaftLog(recovered, this.tuning.cacheBytesMax, checkpoint)
     this.checkpoint = checkpoint
-    // The hard state may be missing the newest term. An installed checkpoint lies in another store, and may have been
-    // synced before the hard state that recorded its term. A node in doubt may have lost the record of the term of its
-    // last entries.
+    // The stored term may be too low. An installed checkpoint is stored apart from the log, and may have been synced
+    // before the hard state that recorded its term. And a node that has lost synced state may have lost the record of
+    // the term of its last entries.
     const termSeen = this.#doubt === 0 ? (checkpoint?.term ?? 0) : this.log.lastTerm
     this.#term = Math.max(hardState.term, termSeen)
     this.#vote = termSeen > hardState.term ? '' : hardState.vote
@@ -158,7 +167,7 @@ export class RaftState {
     return this.#leader?.id
   }
 
-  /** The leader, as its messages name it. The log held here may not list this member yet. */
+  /** The leader's id and incarnation, taken from its messages. This node's log may not list that member yet. */
   get leaderMember(): Member | undefined {
     return this.#leader
   }
@@ -168,8 +177,8 @@ export class RaftState {
   }
 
   /**
-   * There is proof that this node has lost synced state, for example because its directory is an older copy of itself.
-   * The node sends nothing until `beginDoubt`.
+   * Call it on proof that this node has lost synced state, for example because its directory is an older copy of
+   * itself. Asks the driver to record the loss. The node sends nothing until `beginDoubt` confirms the record.
    */
   reportDataLoss(reason: string): void {
     if (this.isRecordingDoubt || this.#doubt !== 0) return
@@ -178,7 +187,10 @@ export class RaftState {
     this.outbox.dataLoss = reason
   }
 
-  /** This doubt is recorded durably. The node sends messages again, and reports the doubt in each response. */
+  /**
+   * Call it when storage has durably recorded a data loss under the number `doubt`. The node sends messages again, and
+   * reports that number in each response, so that others do not rely on the state that it has lost.
+   */
   beginDoubt(doubt: number): void {
     invariant(doubt > this.#doubt, () => `doubt ${doubt} after ${this.#doubt}`)
     this.#doubt = doubt
@@ -187,7 +199,9 @@ export class RaftState {
     this.timer.reset()
   }
 
-  /** Ends the doubt: the state that this node may have lost no longer matters. */
+  /**
+   * Makes this node trusted again after a possible data loss, since the state that it may have lost no longer matters.
+   */
   endDoubt(): void {
     this.outbox.trusted = this.#doubt
     this.#doubt = 0
@@ -197,7 +211,9 @@ export class RaftState {
     return { term: this.#term, vote: this.#vote, commit: this.log.commitIndex }
   }
 
-  /** Undefined until the log holds entry 1. By then the cluster's first election is over, or nearly so. */
+  /**
+   * The newest membership in the log. Undefined until the log holds entry 1, which the cluster's first leader creates.
+   */
   get membership(): Membership | undefined {
     return this.memberships.current
   }
@@ -257,7 +273,10 @@ export class RaftState {
     return isSameMember(member, this.self)
   }
 
-  /** The progress of exactly this incarnation. Responses of another incarnation do not count (trap 19). */
+  /**
+   * The leader's progress record for the member with this id and incarnation. A node with the same id and another data
+   * directory has none, so its responses do not count (trap 19).
+   */
   progressOf(member: Member): Progress | undefined {
     return this.progress.find((progress) => isSameMember(progress.member, member))
   }
@@ -299,7 +318,10 @@ export class RaftState {
     this.timer.reset()
   }
 
-  /** The leader's process is gone. This node treats the lease as expired: it campaigns soon, and may grant votes. */
+  /**
+   * Call it when the leader's process is known to be gone. This node then does not wait for the election timeout: it
+   * campaigns soon, and may grant votes.
+   */
   forgetLeader(): void {
     invariant(this.#role !== 'leader', 'a leader does not see its own process die')
     this.#leader = undefined
@@ -328,7 +350,7 @@ export class RaftState {
     this.elections++
   }
 
-  /** Changes only the role. raft/roles/leader.ts sets up the rest. */
+  /** Makes this candidate the leader. raft/roles/leader.ts sets up the peers' progress and the term's first entry. */
   becomeLeader(): void {
     const known = this.#leaderOfTerm
     invariant(this.#role === 'candidate', 'only a candidate becomes the leader')
@@ -374,7 +396,7 @@ export class RaftState {
 
   send(to: Member, body: MessageBody, term = this.#term): void {
     const from = this.self
-    // The envelope's fields come first, because an object that begins with a spread would get a new hidden class in V8
+    // The spread of `body` comes last, because an object that begins with a spread would get a new hidden class in V8
     // for each message.
     this.outbox.post({
       from: from.id,

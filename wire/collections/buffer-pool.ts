@@ -8,9 +8,9 @@
 
 const BUFFER_BYTES_MIN = 8 * 1024
 const BUFFER_BYTES_MAX = 4 * 1024 * 1024
-/** The most bytes in free buffers. */
+/** The most bytes that the pool keeps in released buffers. */
 const FREE_BYTES_MAX = 32 * 1024 * 1024
-/** From one power of two to the next there are 2^3 sizes, so a buffer is at most an eighth too large. */
+/** Buffer sizes are rounded up to 2^3 steps between two powers of two, so a buffer is at most an eighth too large. */
 const SIZE_STEP_BITS = 3
 
 interface FreeBuffers {
@@ -23,7 +23,7 @@ const lent = new WeakSet<ArrayBufferLike>()
 let free: WeakRef<FreeBuffers> | undefined
 let overwritesAtRelease = false
 
-/** Returns a view of this length at the start of its buffer. Its content is undefined. */
+/** Returns `length` bytes, from a released buffer if one of the right size is free. Their content is undefined. */
 export function takeBuffer(length: number): Uint8Array {
   if (length < BUFFER_BYTES_MIN || length > BUFFER_BYTES_MAX) return new Uint8Array(length)
   const step = 1 << (31 - Math.clz32(length) - SIZE_STEP_BITS)
@@ -36,14 +36,14 @@ export function takeBuffer(length: number): Uint8Array {
   return new Uint8Array(buffer, 0, length)
 }
 
-/** Releases the whole buffer of a view. Does nothing unless the buffer is from `takeBuffer`. */
+/** Returns the view's whole buffer to the pool for reuse. Does nothing unless the buffer is from `takeBuffer`. */
 export function releaseBuffer(view: Uint8Array): void {
   if (view.length < BUFFER_BYTES_MIN || view.byteOffset > 0) return
   const { buffer } = view
   if (!lent.delete(buffer)) return
   if (overwritesAtRelease) new Uint8Array(buffer).fill(0xdb)
   let buffers = free?.deref()
-  // A full pool starts afresh, since its sizes may be those of an earlier load.
+  // A full pool is replaced by an empty one, since its buffers may have sizes that the current load does not use.
   if (buffers === undefined || buffers.bytes + buffer.byteLength > FREE_BYTES_MAX) {
     buffers = { bytes: 0, bySize: new Map() }
     free = new WeakRef(buffers)
@@ -54,7 +54,7 @@ export function releaseBuffer(view: Uint8Array): void {
   else ofSize.push(buffer)
 }
 
-/** For tests: makes every use of a released buffer visible at once. */
+/** For tests: overwrites each buffer when it is released, so that a use after the release shows as corrupt data. */
 export function overwriteReleasedBuffers(): void {
   overwritesAtRelease = true
 }

@@ -19,8 +19,8 @@ export class Deque<T> {
   }
 
   /**
-   * Inserts the item before those at the end for which `isLater` is true. The search passes items for which `isLater`
-   * is undefined, and ends at the first one for which it is false.
+   * Inserts the item in order, searching from the back. It goes before each item for which `isLater` is true, and stays
+   * behind the first one for which it is false. Undefined means that the two have no order, and the search goes on.
    */
   insert(item: T, isLater: (other: T) => boolean | undefined): void {
     let at = this.#items.length

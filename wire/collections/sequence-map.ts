@@ -10,10 +10,10 @@ const SLOTS_MIN = 256
 const SLOTS_KEPT_MAX = 4_096
 
 export class SequenceMap<T extends object> {
-  /** The key that each slot last held. A key's low bits select its slot in this array. */
+  /** The key that each slot of `#values` last held. The low bits of a key select its slot. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
-  /** Entries whose slot is still occupied by an older entry. */
+  /** An overflow map for the entries whose slot in the array was occupied by an older entry when they were added. */
   readonly #collisions = new Map<number, T>()
   #size = 0
   #newest = 0
@@ -40,7 +40,7 @@ export class SequenceMap<T extends object> {
     this.#put(number, value)
   }
 
-  /** Returns the deleted entry, if there was one. */
+  /** Removes the entry with this key. Returns its value, or undefined if there was none. */
   delete(number: number): T | undefined {
     const value = this.get(number)
     if (value === undefined) return undefined

@@ -10,7 +10,7 @@ export class ShuffledRoundRobin<T> {
   readonly #order: T[]
   #left: number
 
-  /** Needs at least one target. */
+  /** `targets` are the items that `next` chooses from. There must be at least one. */
   constructor(targets: readonly T[]) {
     this.#targets = targets
     this.#order = [...targets]

@@ -1,6 +1,7 @@
 /**
  * Batches: frames with the layout of a publish frame (publish.ts) that carry one Kafka record batch. Their messages are
- * appended atomically to one partition of a stream. Batches exist since machine version 5. Their section is this header:
+ * appended atomically to one partition of a stream. Batches exist since machine version 5. The frame's section, which
+ * comes before the messages, is this header:
  *
  *     f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 1 if transactional
  *
@@ -11,14 +12,14 @@
 const FIELDS = 6
 export const BATCH_HEADER_BYTES = 8 * FIELDS
 
-/** The sequence numbers of producers wrap around at this number. */
+/** The sequence numbers of idempotent Kafka producers wrap around to 0 at this number. */
 export const SEQUENCE_END = 2 ** 31
 
 export interface BatchHeader {
   readonly partition: number
   /** The highest timestamp that the producer gave a message. Undefined if the cluster assigns the timestamps. */
   readonly timestampMs: number | undefined
-  /** Makes the batch idempotent. */
+  /** The idempotent Kafka producer that sent the batch, by which a resent batch is recognized. Undefined for others. */
   readonly producer: BatchProducer | undefined
 }
 
@@ -40,7 +41,10 @@ export function encodeBatchHeader({ partition, timestampMs, producer }: BatchHea
   return bytes
 }
 
-/** Parses the section of a batch. Returns undefined if it has another length, or if one of its numbers is out of range. */
+/**
+ * Parses the header of a Kafka batch from `start` to `end`. Returns undefined if that range has the wrong length, or if
+ * one of the numbers is out of range.
+ */
 export function readBatchHeader(view: DataView, start: number, end: number): BatchHeader | undefined {
   if (end - start !== BATCH_HEADER_BYTES) return undefined
   const numbers = Array.from({ length: FIELDS }, (_, i) => view.getFloat64(start + 8 * i, true))

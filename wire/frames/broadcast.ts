@@ -13,14 +13,14 @@ export type BroadcastCall =
   | readonly [type: 'unlisten', listener: number]
 
 export type BroadcastNotice =
-  /** For a `send`, the number of listeners that it has reached. */
+  /** The call has succeeded. For a `send`, `count` is the number of listeners that the message has reached. */
   | readonly [type: 'done', call: number, count: number]
   | readonly [type: 'failed', call: number, code: ErrorCode, message: string]
   | readonly [type: 'message', listener: number, topic: string, message: Uint8Array]
-  /** The listener has missed up to `count` messages at this point. */
+  /** Up to `count` broadcasts were dropped for this listener since its last message, for example as it was too slow. */
   | readonly [type: 'missed', listener: number, count: number]
 
-/** The maximum number of bytes that the row takes in a frame. */
+/** An upper bound of the bytes that a broadcast call or notice takes in a frame. */
 export function broadcastRowBytes(row: BroadcastCall | BroadcastNotice): number {
   return row.reduce<number>(
     (sum, field) => sum + 16 + (typeof field === 'number' ? 0 : field.length * (typeof field === 'string' ? 3 : 1)),

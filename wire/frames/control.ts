@@ -1,6 +1,7 @@
 /**
- * Control frames: one sequenced command each, as a MessagePack map after the header. Node commands have the same
- * layout.
+ * Control frames: log frames with one command of a client, such as `declareQueue`, as a MessagePack map after the
+ * header. A command takes one sequence number of its session, so it is applied once. The commands that nodes propose
+ * themselves have the same layout.
  */
 
 import { FrameKind, LOG_HEADER_BYTES, type LogHeader, viewOf, writeLogHeader } from '../frame.ts'
@@ -20,10 +21,10 @@ import type { DeathReason } from './deliver.ts'
 /** A binding from an exchange to a queue or to another exchange. Exactly one of `queue` and `toExchange` is set. */
 export interface ExchangeBinding {
   readonly exchange: string
-  /** The name of a queue or of a stream. */
+  /** The queue or stream that gets the matching messages. */
   readonly queue?: string
   readonly toExchange?: string
-  /** Any string without the character NUL. Topic exchanges treat it as a pattern. */
+  /** The binding key: any string without the character NUL. Topic exchanges treat it as a pattern. */
   readonly key: string
   /**
    * The binding's arguments, encoded by `headersText`. Default: no arguments. Headers exchanges match them, and others
@@ -61,16 +62,19 @@ export type ControlCommand =
       readonly queue: string
       readonly settings: FixedSettings & SettingChanges
       readonly mustMatch?: boolean
-      /** The caller's protocol, and the settings that its user did not choose. Default: the SDK. Since machine version 6. */
+      /**
+       * The caller's protocol, and which of `settings` are only that protocol's defaults and not its user's choice.
+       * Absent for the SDK. Since machine version 6.
+       */
       readonly defaults?: ProtocolDefaults
       /**
-       * The command fails with Precondition if somebody has chosen another value for one of the settings, and with NotFound
-       * if there is no queue. Since machine version 6.
+       * True: only adds settings to an existing queue. The command fails with Precondition if somebody has chosen
+       * another value for one of them, and with NotFound if there is no queue. Since machine version 6.
        */
       readonly ifUnset?: boolean
       /**
-       * The command fails with Conflict unless the queue has this `protocol`, or none if it is null, and with NotFound if
-       * there is no queue. Since machine version 5.
+       * A compare-and-set condition on the queue's setting `protocol`. The command fails with Conflict unless the
+       * setting has this value (null: is unset), and with NotFound if there is no queue. Since machine version 5.
        */
       readonly ifProtocol?: ProtocolSettings | null
     }
@@ -104,8 +108,9 @@ export type ControlCommand =
   | { readonly type: 'countQueue'; readonly queue: string }
   /**
    * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
-   * removes the password or a token. `rights` replaces the permissions that it lists. Since machine version 4. `denied`
-   * and `quotas` work the same way, since machine version 5. So does `accessKeys`, which maps ids to true or null.
+   * removes the password or a token. `rights` replaces only the permissions that it lists. Since machine version 4.
+   * Since version 5, `denied`, `quotas` and `accessKeys` also change only the items that they list; in `accessKeys`,
+   * true adds a key and null removes it.
    */
   | {
       readonly type: 'setUser'
@@ -121,8 +126,8 @@ export type ControlCommand =
   | { readonly type: 'removeUser'; readonly user: string }
   /**
    * Deletes the ready and delayed messages of a queue. Result: { ready, delayed }, the number of each. Since machine
-   * version 4. With `detached`, since version 5, it also deletes the messages of detached deliveries, up to a limit. The
-   * result has `more: 1` if some are left.
+   * version 4. With `detached`, since version 5, it also deletes the messages that SQS receives hold. The result has
+   * `more: 1` if those were too many for one command.
    */
   | { readonly type: 'purgeQueue'; readonly queue: string; readonly detached?: boolean }
   /**
@@ -132,7 +137,7 @@ export type ControlCommand =
   | { readonly type: 'resumeQueue'; readonly queue: string }
   /**
    * Moves the dead letters that are in the queue now to the queue `to`, or back to their queues of origin. `origin` and
-   * `reason` filter them. Result: { redrive }, its number. Since machine version 4.
+   * `reason` filter them. Result: { redrive }, the number that identifies this redrive. Since machine version 4.
    */
   | {
       readonly type: 'redrive'
@@ -141,9 +146,9 @@ export type ControlCommand =
       readonly origin?: string
       readonly reason?: DeathReason
       readonly perSecond?: number
-      /** As for `move`. */
+      /** True: the redrive stops at a full target, and skips the messages of busy keys. Since machine version 5. */
       readonly mayStop?: boolean
-      /** As for `move`. */
+      /** True: no dead letter moves while messages of the queue are in flight or wait for a retry. */
       readonly inOrder?: boolean
     }
   /**
@@ -162,8 +167,8 @@ export type ControlCommand =
        */
       readonly unread?: boolean
       /**
-       * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. Older
-       * clients would mistake such an end for a success.
+       * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. It is
+       * optional, because older clients would mistake an early stop for a complete move.
        */
       readonly mayStop?: boolean
       /**
@@ -183,8 +188,8 @@ export type ControlCommand =
       readonly queue: string
       readonly messages: readonly MessageHandle[]
       /**
-       * A `dedupId` to release if a message is removed. It is released only if its message was sent directly to the
-       * queue.
+       * A `dedupId` that the cluster forgets if a message is removed, so that the id can be published again. This
+       * applies only if the id's message was sent directly to the queue.
        */
       readonly release?: RememberedId
     }
@@ -219,15 +224,18 @@ export type ControlCommand =
       readonly retention: RetentionLimits
       readonly partitions?: number
       readonly bind?: readonly string[]
-      /** The arguments of an AMQP client. Only a new stream stores them. */
+      /** The arguments with which an AMQP client declares the stream. They are stored only if the stream is new. */
       readonly amqp?: AmqpDeclaration
       /** The caller's protocol, and the settings that its user did not choose, as in `configureQueue`. */
       readonly defaults?: ProtocolDefaults
-      /** An existing stream stays as it is, except for the defaults of another protocol. */
+      /** True: an existing stream keeps its settings, except those that are only the defaults of another protocol. */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
-      /** Only a new stream stores `compacted` and `config`. See `configureStream`. */
+      /**
+       * True: the stream keeps the last message of each key in each partition, like a compacted Kafka topic. This and
+       * `config`, an adapter's opaque settings, apply only to a new stream; `configureStream` changes them.
+       */
       readonly compacted?: boolean
       readonly config?: string
     }
@@ -243,24 +251,27 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
-      /** The limits of the retention that the caller did not choose. Since machine version 6. */
+      /** The caller's protocol, and which retention limits are only its defaults. Since machine version 6. */
       readonly defaults?: ProtocolDefaults
       readonly validateOnly?: boolean | undefined
     }
   /**
-   * Registers a reader of the stream. While a stream with one partition has such a reader, no partitions can be added
-   * to it. The session chooses the number `reader`. Since machine version 6.
+   * Registers a consumer that can read only streams with one partition. While it is registered, no partitions can be
+   * added to such a stream. The session chooses the number `reader`. Since machine version 6.
    */
   | { readonly type: 'addStreamReader'; readonly stream: string; readonly reader: number; readonly name: string }
   | { readonly type: 'removeStreamReader'; readonly reader: number }
-  /** Adds partitions. Fails with Conflict if the stream already has that many. */
+  /** Raises the stream's number of partitions to `partitions`. Fails with Conflict if it already has that many. */
   | {
       readonly type: 'growStream'
       readonly stream: string
       readonly partitions: number
       readonly validateOnly?: boolean | undefined
     }
-  /** Removes the messages of a partition below an offset, or all of them. Result: { first }, its first offset. */
+  /**
+   * Removes the messages of a partition below an offset, or all of them. Result: { first }, the first offset that
+   * remains.
+   */
   | { readonly type: 'trimStream'; readonly stream: string; readonly partition: number; readonly offset?: number }
   /**
    * Creates an idempotent producer. A producer with a `name` can use transactions, and fences the previous producer of
@@ -284,7 +295,10 @@ export type ControlCommand =
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'deleteStream'; readonly stream: string; readonly ifEmpty?: boolean; readonly ifLatest?: boolean }
-  /** Creates a group of the stream, or changes it. `queue` is the name of its queue, and `settings` are as in `configureQueue`. */
+  /**
+   * Creates a group of the stream, or changes it. `queue` is the name of its queue, and `settings` are as in
+   * `configureQueue`.
+   */
   | ({
       readonly type: 'declareGroup'
       readonly stream: string
@@ -298,13 +312,13 @@ export type ControlCommand =
    */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   | KafkaGroupCommand
-  /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
+  /** Creates or replaces a schedule. The next due time of an existing one stays, unless its timing rule changes. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
-  /** Result: { count }, 1 if the schedule existed and else 0. */
+  /** Deletes the schedule. Result: { count }, 1 if it existed and else 0. */
   | { readonly type: 'removeSchedule'; readonly schedule: string }
   /**
-   * Adds a run that is due now, and leaves the next due time as it is. Result: { session, sequence }, the id of its
-   * message, which one of the next entries publishes.
+   * Makes the schedule publish its message once now, and leaves its next due time as it is. Result:
+   * { session, sequence }, the id of that message, which one of the next log entries publishes.
    */
   | { readonly type: 'runSchedule'; readonly schedule: string }
   | { readonly type: 'bind'; readonly queue: string; readonly pattern: string }
@@ -318,14 +332,17 @@ export type ControlCommand =
       readonly exchange: string
       readonly protocol?: ProtocolSettings
     } & ExchangeSettings)
-  /** Replaces the exchange's `protocol`. Null removes it. `ifProtocol` is as in `configureQueue`. Since machine version 5. */
+  /**
+   * Replaces the opaque adapter settings (`protocol`) of the exchange; null removes them. With `ifProtocol` the command
+   * fails with Conflict unless the present settings equal it. Since machine version 5.
+   */
   | {
       readonly type: 'configureExchange'
       readonly exchange: string
       readonly protocol: ProtocolSettings | null
       readonly ifProtocol?: ProtocolSettings | null
     }
-  /** With `ifUnused` the command fails while the exchange is the source of any binding. */
+  /** Deletes the exchange. With `ifUnused` the command fails while the exchange is the source of any binding. */
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
   /**
    * Adds a binding. With `ifArguments` it replaces the bindings with the same source, key and destination. The command
@@ -334,21 +351,22 @@ export type ControlCommand =
    * machine version 5.
    */
   | ({ readonly type: 'bindExchange'; readonly ifArguments?: string | null } & ExchangeBinding)
-  /** Has no effect if there is no such binding. */
+  /** Removes a binding from an exchange. Has no effect if there is no such binding. */
   | ({ readonly type: 'unbindExchange' } & ExchangeBinding)
   /**
-   * Adds the virtual host with its built-in exchanges, unless it exists. Without `adopt` the command fails if its prefix
-   * is in use. Since machine version 5.
+   * Adds the virtual host with its built-in exchanges, unless it exists. Without `adopt` the command fails if existing
+   * names already begin with the virtual host's prefix. Since machine version 5.
    */
   | { readonly type: 'addVirtualHost'; readonly virtualHost: string; readonly adopt?: boolean }
   /**
-   * Removes the virtual host. Without `keep` the command fails while the virtual host has shared queues or declared
-   * exchanges. Since machine version 5.
+   * Removes the virtual host. Without `keep` the command fails while the virtual host has non-exclusive queues or
+   * declared exchanges. Since machine version 5.
    */
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /**
-   * Creates a consumer. Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` means that the application
-   * set no timeout. Since machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
+   * Creates a consumer. Result: { consumer }, the number that the cluster gives it. `isDefaultTimeout` means that the
+   * application set no visibility timeout. Since machine version 4 the queue's own timeout then applies, if it has one,
+   * and is in the result.
    */
   | {
       readonly type: 'consume'
@@ -368,8 +386,9 @@ export type ControlCommand =
        */
       readonly priority?: number
       /**
-       * True: the client reports which deliveries its handlers have started, and resumes the consumer after a
-       * suspension. Since machine version 5, which confirms it with `reportsStarts: 1` in the result.
+       * True: the client reports which deliveries its handlers have started. It may return deliveries for which no
+       * handler is free, and then gets no more until it resumes the consumer (settle.ts). Since machine version 5,
+       * which confirms the option with `reportsStarts: 1` in the result.
        */
       readonly reportsStarts?: boolean
     }
@@ -380,7 +399,8 @@ export type ControlCommand =
   | { readonly type: 'limitChannel'; readonly channel: number; readonly prefetch: number }
   /**
    * Creates a one-time consumer. It gets up to `max` ready messages, or the first ones that arrive within `waitMs`. It
-   * ends when these are settled. The `received` frame reports how many it got. Result: { consumer }, its incarnation.
+   * ends when these are settled. The `received` frame reports how many it got. Result: { consumer }, the number that
+   * the cluster gives it.
    */
   | {
       readonly type: 'receive'
@@ -407,8 +427,8 @@ export type ControlCommand =
   | DetachedCommand
   /**
    * From now on, when the session publishes a message with a `dedupId`, the result has the message's `index` and
-   * `position` in the log. That does not apply to an append, or to the messages of a transaction after the first. Since
-   * machine version 5.
+   * `position` in the log. Exceptions are messages that are appended to a named stream, and all but the first message
+   * of a transaction. Since machine version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */
@@ -424,7 +444,9 @@ export function encodeControlFrame(
   return encodeCommandFrame({ kind: FrameKind.control, ...stamp, count: 1, tableBytes: 0 }, command)
 }
 
-/** Also encodes node commands, which node/machine/entry/node-command.ts defines. */
+/**
+ * Encodes a log frame with one command: a client's, or one that a node proposes (node/machine/entry/node-command.ts).
+ */
 export function encodeCommandFrame(header: LogHeader, command: object): Uint8Array {
   const body = encode(command)
   const frame = new Uint8Array(LOG_HEADER_BYTES + body.length)

@@ -1,9 +1,9 @@
 /**
  * Deliver frames carry messages for one consumer, from the node to the client.
  *
- *      0 u8 kind   1 u8 version   2 u16 group   4 u32 count   8 f64 consumer   16 f64 first delivery   24 u32 bytes of the topics
- *     28 topics: (u16 length, UTF-8)* | count × (f64 session, f64 sequence, f64 wallMs, u32 end, u16 topic, u16 attempt) | messages
- *        | extras
+ *      0 u8 kind   1 u8 version   2 u16 group   4 u32 count   8 f64 consumer   16 f64 first delivery
+ *     24 u32 bytes of the topics   28 topics: (u16 length, UTF-8)*
+ *        | count × (f64 session, f64 sequence, f64 wallMs, u32 end, u16 topic, u16 attempt) | messages | extras
  *
  * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
  *
@@ -22,7 +22,7 @@ export { type DeadLetterNotice, type DeathReason, deathReasons, type OutgoingDel
 
 const HEADER_BYTES = 28
 const ROW_BYTES = 32
-/** The offset of the `end` field within a row. */
+/** Within the fixed fields of one delivery, the offset of `end`, which says where the delivery's message ends. */
 const END_AT = 24
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -35,11 +35,14 @@ export interface IncomingDelivery extends OutgoingDelivery {
    * queues.
    */
   readonly fence?: number | undefined
-  /** True if the queue has the setting `results`, so the client reports on the delivery (job-reports.ts). */
+  /**
+   * True if the queue has the setting `results`. The client then sends the handler's progress and result to the cluster
+   * (job-reports.ts).
+   */
   readonly keepsResults?: boolean | undefined
 }
 
-/** The extras that a row may have, each with the check of its value. */
+/** The optional fields of a delivery, each with the function that validates its value. */
 const rowExtras = {
   deaths: Array.isArray,
   key: (value: unknown) => typeof value === 'string',
@@ -103,8 +106,8 @@ export function encodeDeliverFrame(
 }
 
 /**
- * The optional fields of a frame. `fence` and `keepsResults` apply to the whole frame, and the others have a value for
- * each row.
+ * The optional fields at the end of a deliver frame. `fence` and `keepsResults` apply to the whole frame. Each other
+ * field is an array with one value for each delivery.
  */
 type Extras = { fence?: number; keepsResults?: boolean } & { [name in RowExtra]?: unknown[] }
 
@@ -128,14 +131,16 @@ function encodeExtras(
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/** Stores the value in its column. The first value creates the column. */
+/**
+ * Stores one delivery's optional field in the array for that field, which is created and filled with null if needed.
+ */
 function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = value
   return column
 }
 
-/** Throws RangeError if the bytes are not a deliver frame. Messages are views of `frame`. */
+/** Decodes a deliver frame. Throws RangeError if it is malformed. The messages in the result are views of `frame`. */
 export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliveries: IncomingDelivery[] } {
   const view = viewOf(frame)
   const count = view.getUint32(4, true)
@@ -193,7 +198,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
   return { consumer, deliveries }
 }
 
-/** Returns the value of a row from a column that was validated. */
+/** Returns one delivery's value from the validated array of an optional field, or undefined if it has none. */
 function valueAt<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
   return (column?.[row] ?? undefined) as T | undefined
 }

@@ -20,7 +20,7 @@ const LENGTH_BYTES = 2
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** The maximum number of bytes that the error adds to a table. */
+/** An upper bound of the bytes that a handler's error adds to the error table of a frame. */
 export function errorBytesMax({ error, errorName = '', errorStack = '' }: HandlerError): number {
   if (error === undefined) return 0
   const details = Math.min(errorName.length, ERROR_NAME_CHARS_MAX) + Math.min(errorStack.length, ERROR_STACK_CHARS_MAX)
@@ -31,10 +31,10 @@ export function errorBytesMax({ error, errorName = '', errorStack = '' }: Handle
 export class ErrorTable {
   readonly #numbers = new Map<string, number>()
   readonly #errors: Uint8Array[][] = []
-  /** The size of the table, bytes. */
+  /** The size of the encoded error table, in bytes. */
   size = 0
 
-  /** Returns the number of the error, or 0 if there is none. */
+  /** Adds the error unless the table has an equal one, and returns its number, from 1 on. Returns 0 for no error. */
   add({ error, errorName = '', errorStack = '' }: HandlerError): number {
     if (error === undefined) return 0
     const hasDetails = errorName !== '' || errorStack !== ''

@@ -1,6 +1,7 @@
 /**
- * The reports at the end of a settle frame. A report gives the message id of one item's delivery, and may have the job's
- * progress, return value or error. The machine does not read values, but records their location.
+ * Job reports, which a consumer of a queue with the setting `results` adds at the end of a settle frame. A report
+ * belongs to one item of the frame. It has the message id of that item's delivery, and may have the job's progress,
+ * return value or error. The machine does not read values, but records their location.
  *
  *     (u16 item | u8 kind | u8 omission | u32 length | f64 session | f64 sequence | value)*
  *
@@ -10,14 +11,14 @@ import { type Omission, omissions } from '../model/job.ts'
 
 const HEAD_BYTES = 24
 
-/** The kinds of report. Never renumber them: log frames are on disk. */
+/** What a job report says about its job. Never renumber the kinds: log frames are on disk. */
 export const ReportKind = {
   /** A handler has got the message. The report has no value. */
   started: 1,
   progress: 2,
-  /** The result of the job if the delivery is acknowledged. */
+  /** The handler's return value. It becomes the job's result if the delivery is acknowledged. */
   value: 3,
-  /** The result of the job if the delivery is rejected, or fails as the last attempt. */
+  /** The handler's error. It becomes the job's result if the delivery is rejected, or was the last attempt. */
   error: 4,
 } as const
 export type ReportKind = (typeof ReportKind)[keyof typeof ReportKind]
@@ -27,12 +28,14 @@ export interface JobReport {
   /** The publisher's session and sequence, which make up the id of the message. */
   readonly session: number
   readonly sequence: number
-  /** Encoded as a message (wire/message/message.ts). Empty if there is none. */
+  /**
+   * The job's progress, return value or error, encoded as a message (wire/message/message.ts). Empty if there is none.
+   */
   readonly value: Uint8Array
   readonly omitted?: Omission | undefined
 }
 
-/** The reports of a frame by the numbers of their items, in ascending order. */
+/** The job reports of a settle frame, by the index of the item that each belongs to, in ascending order. */
 export type JobReports = ReadonlyMap<number, JobReport>
 
 export function reportBytes({ value }: JobReport): number {

@@ -13,18 +13,18 @@ export interface PartitionRead {
   readonly partition: number
   readonly offset: number
   readonly end: number
-  /** The approximate size of the result, which may be smaller, or larger by up to one range (64 KiB or one message). */
+  /** The wanted size of the result. It may be smaller, or larger by up to 64 KiB or one message. */
   readonly bytesMax: number
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
 }
 
 export interface PartitionPage {
-  /** The messages that were read. A tombstone that the cluster generated has no bytes. */
+  /** The messages that were read. A record of a key's deletion that the cluster itself generated has no bytes. */
   readonly messages: readonly OutgoingDelivery[]
   /** The offsets of the messages. The next read begins at the end of the last range. */
   readonly ranges: readonly OffsetRange[]
-  /** Set if the next messages are damaged on all members. The result has no messages then. */
+  /** The next offsets, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
 }
 

@@ -17,16 +17,21 @@ export type PublishKind = typeof FrameKind.publish | typeof FrameKind.batch | ty
 
 /** The version of log frames that have an extended header. */
 const EXTENDED_FRAME_VERSION = 2
-/** The bit of `tableBytes` that marks a transaction, a batch or a pipeline. Such a frame has a section before its messages. */
+/**
+ * The bit of the header field `tableBytes` that marks a frame as atomic: a transaction, a Kafka batch or a Redis
+ * pipeline. Such a frame has a section with its own data before its messages.
+ */
 export const ATOMIC_BIT = 2 ** 31
 
 const EXTENDED_HEADER_BYTES = LOG_HEADER_BYTES + 4
-/** The topics of a frame take fewer bytes than this. */
+/** The topic table of a frame is smaller than this, since its size has 21 bits in the header. */
 const TOPIC_BYTES_END = 2 ** 21
-/** The attribute bits fit into `tableBytes` if they are below this. */
+/** A frame whose bit mask of attributes is below this needs no extended header: the mask fits into `tableBytes`. */
 const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
 
-/** The fixed columns of a frame, which follow the topics in this order, with the size of one value in bytes. */
+/**
+ * The two arrays that follow the topic table, with the bytes of one value: each message's topic number and end offset.
+ */
 export const columns = { topic: 2, end: 4 } as const
 export const ROW_BYTES = columns.topic + columns.end
 
@@ -61,7 +66,7 @@ export function writePublishHeader(view: DataView, stamp: FrameStamp, fields: Pu
   return bytes
 }
 
-/** Readers for the fields, in addition to those of `logHeader`. They read in place. */
+/** Readers for the header fields that only frames with messages have. They read in place, like those of `logHeader`. */
 export const publishHeader = {
   isExtended: (view: DataView, at: number): boolean =>
     logHeader.version(view, at) === EXTENDED_FRAME_VERSION && isPublishKind(logHeader.kind(view, at)),
@@ -72,7 +77,10 @@ export const publishHeader = {
   topicBytes: (view: DataView, at: number): number => logHeader.tableBytes(view, at) % TOPIC_BYTES_END,
   attributeBits: (view: DataView, at: number): number =>
     publishHeader.isExtended(view, at) ? view.getUint32(at + LOG_HEADER_BYTES, true) : inlineBitsOf(view, at),
-  /** The most messages that a frame with this header may have. A transaction's own limit is lower. */
+  /**
+   * The most messages that a frame with this header may have. The header of a transaction allows as many as that of a
+   * Kafka batch, so `readPublishFrame` checks the transaction's lower limit.
+   */
   countMax: (view: DataView, at: number): number =>
     publishHeader.isAtomic(view, at) ? limits.batchMessagesMax : limits.frameMessagesMax,
 } as const

@@ -6,7 +6,8 @@
  *            | u32[count] end of each message | attributes (wire/message/attributes.ts) | section | messages
  *
  * A message that is sent directly to a queue has the queue as its topic (wire/model/destination.ts). Ends are offsets
- * from the first byte of the first message. Only the two SDKs read the bytes of a message (wire/message/message.ts).
+ * from the first byte of the first message. Only publishers and consumers decode the bytes of a message
+ * (wire/message/message.ts).
  *
  * Only an atomic frame has a section. In a batch and a pipeline, a u32 with the section's length comes before it. An
  * atomic publish frame is a transaction, and its section has the deliveries that it settles (transaction-acks.ts). If
@@ -55,7 +56,7 @@ const SECTION_LENGTH_BYTES = 4
 /** The size of the topic table of a frame whose only topic is the empty one. */
 const EMPTY_TOPIC_BYTES = 2
 
-/** Batches messages into one frame. `finish` writes the header, since the sequence is known only then. */
+/** Collects messages for one frame. `finish` writes the header, since the first sequence number is known only then. */
 export class PublishFrameBuilder {
   readonly #topics = new Map<string, number>()
   readonly #topicBytes: Uint8Array[] = []
@@ -66,9 +67,12 @@ export class PublishFrameBuilder {
   /** The topic that was added last, and its number. The next message usually has the same topic. */
   #lastTopic: string | undefined
   #lastNumber = 0
-  /** Undefined while no message has attributes. */
+  /** The attributes of the messages, such as keys and delays. Undefined while no message has any. */
   #attributes: AttributeWriter | undefined
-  /** The encoded section of a transaction, a batch or a pipeline. Undefined for a plain publish frame. */
+  /**
+   * The encoded data of an atomic frame: a transaction's deliveries, a Kafka batch's header or a pipeline's Redis
+   * operations. Undefined for a plain publish frame.
+   */
   readonly #section: Uint8Array | undefined
   readonly #kind: PublishKind = FrameKind.publish
 
@@ -95,7 +99,10 @@ export class PublishFrameBuilder {
     return this.#bytes
   }
 
-  /** Whether one more message of this size fits. Any message fits an empty frame. Topics and columns count too. */
+  /**
+   * Whether one more message keeps the frame within its limits on bytes, messages and topics. The bytes include the
+   * frame's tables. Any message fits an empty frame.
+   */
   fits(topic: string, size: number): boolean {
     if (this.count === 0) return true
     return (
@@ -117,7 +124,7 @@ export class PublishFrameBuilder {
     return header + this.#topicsSize + ROW_BYTES * this.count + attributes + section
   }
 
-  /** Keeps `message` until `finish`, without copying it. */
+  /** Adds a message to the frame. `message` is not copied until `finish`, so it must not change before then. */
   add(topic: string, message: Uint8Array, attributes?: MessageAttributes): void {
     if (attributes !== undefined) {
       this.#attributes ??= new AttributeWriter()
@@ -132,7 +139,7 @@ export class PublishFrameBuilder {
     this.#bytes += message.length
   }
 
-  /** Releases the buffers of the messages. Call it after `finish`, and only if nobody else holds the messages. */
+  /** Returns the messages' buffers to the buffer pool. Call it after `finish`, and only if nobody else holds them. */
   releaseMessages(): void {
     for (const message of this.#messages) releaseBuffer(message)
   }
@@ -189,7 +196,10 @@ export class PublishFrameBuilder {
   }
 }
 
-/** Locates the section at `at` of an atomic frame. In a malformed frame it may be out of bounds. Never throws. */
+/**
+ * Locates the section of an atomic frame that begins at `at`: a transaction's deliveries, a batch's header or a
+ * pipeline's operations. In a malformed frame the range may be out of bounds. Never throws.
+ */
 function sectionOf(view: DataView, at: number, kind: number): Section {
   if (kind !== FrameKind.batch && kind !== FrameKind.pipeline) {
     return markedSection(view, at) ?? { kind: FrameKind.publish, start: at, end: acksEnd(view, at) }
@@ -198,7 +208,10 @@ function sectionOf(view: DataView, at: number, kind: number): Section {
   return { kind, start, end: start > view.byteLength ? start : start + view.getUint32(at, true) }
 }
 
-/** Whether a frame with a complete header is a transaction or a pipeline without messages, which needs no disk space. */
+/**
+ * Whether the frame is a transaction or a Redis pipeline that publishes no message, and so is accepted even on a full
+ * disk. The frame's header must be complete.
+ */
 export function onlyAcknowledges(view: DataView, at: number): boolean {
   if (logHeader.count(view, at) !== 1 || logHeader.tableBytes(view, at) !== ATOMIC_BIT + EMPTY_TOPIC_BYTES) return false
   return publishHeader.topicsAt(view, at) <= view.byteLength && publishHeader.attributeBits(view, at) === 0
@@ -210,9 +223,8 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
  * for a frame that the machine has accepted.
  */
 export class PublishFrame {
-  /** Number of messages. */
   readonly count: number
-  /** A bit for each attribute that the frame has a column for. */
+  /** A bit mask of the attributes, such as key or delay, that at least one message of the frame has. */
   readonly attributeBits: number
   readonly #at: number
   readonly #bytes: Uint8Array
@@ -221,12 +233,12 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** Undefined unless the frame is atomic. */
+  /** Where a transaction has its deliveries, a batch its header, or a pipeline its operations. Else undefined. */
   readonly #section: Section | undefined
   readonly #messages: number
   /** The topics that were decoded so far, from the start of the table. */
   readonly #topics: string[] = []
-  /** Offset of the next topic in the table. */
+  /** The offset of the first topic in the frame's topic table that is not decoded yet. */
   #topicAt: number
   #countedSizeOf = countedSizeOf
 
@@ -248,7 +260,10 @@ export class PublishFrame {
     this.#messages = this.#section?.end ?? attributesEnd
   }
 
-  /** The kind of the frame. It is `batch` or `pipeline` also if such a frame has the form of machine version 5. */
+  /**
+   * Whether this is a publish frame, a Kafka batch or a Redis pipeline. The latter two are also recognized in the form
+   * of machine version 5, where their header says `publish`.
+   */
   get kind(): PublishKind {
     return this.#section?.kind ?? FrameKind.publish
   }
@@ -263,7 +278,7 @@ export class PublishFrame {
     return logHeader.session(this.#view, this.#at)
   }
 
-  /** The deliveries that the frame acknowledges. Undefined if the frame is not a transaction. */
+  /** The deliveries that the frame acknowledges or rejects. Undefined if the frame is not a transaction. */
   get acks(): ReadDeliveryAck[] | undefined {
     return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)
   }
@@ -273,7 +288,7 @@ export class PublishFrame {
     return this.#bytes.subarray(this.#section!.start, this.#messages)
   }
 
-  /** Undefined unless the frame is a batch with a valid header. */
+  /** The header of a Kafka batch. Undefined if the frame is no batch, or if that header is invalid. */
   get batch(): BatchHeader | undefined {
     return this.kind === FrameKind.batch ? readBatchHeader(this.#view, this.#section!.start, this.#messages) : undefined
   }
@@ -283,7 +298,7 @@ export class PublishFrame {
     return this.#topics.length === 1
   }
 
-  /** Whether the frame is a transaction in the layout that can reject deliveries. */
+  /** Whether the frame is a transaction that is flagged as rejecting deliveries, which needs machine version 5. */
   get hasRejects(): boolean {
     return this.#acks !== undefined && hasRejects(this.#view, this.#acks)
   }
@@ -319,8 +334,8 @@ export class PublishFrame {
   }
 
   /**
-   * Number of the first message after message `i` that has another key or another priority, or `end`. A message with a
-   * `dedupId` is always a range of its own.
+   * Returns the number of the first message after message `i` that has another key or priority, at most `end`. If
+   * message `i` or a later one has a `dedupId`, the range ends there, so that such a message is alone in its range.
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
@@ -340,7 +355,10 @@ export class PublishFrame {
     return this.#attributes?.commonOf(i)
   }
 
-  /** From now on, keys and ids are read without a leading byte-order mark, as machine version 4 reads them. */
+  /**
+   * Makes this reader drop a leading byte-order mark from keys and `dedupId`s. Machine version 4 did so, and its
+   * entries must give the same state when they are replayed.
+   */
   dropByteOrderMarks(): void {
     if (this.#attributes !== undefined) this.#attributes.dropsByteOrderMarks = true
   }
@@ -358,7 +376,7 @@ export class PublishFrame {
     return this.#attributes?.isOrdered ?? false
   }
 
-  /** Whether messages of the frame may name a stream. */
+  /** Whether any message may have the attribute `stream` or `keyWrite`, which append it directly to a named stream. */
   get hasAppends(): boolean {
     return this.#attributes?.hasAppends ?? false
   }
@@ -404,7 +422,7 @@ export class PublishFrame {
     return this.#countedSizeOf(this.message(i))
   }
 
-  /** Makes `countedSize` follow the rule of machine version 4. */
+  /** Makes `countedSize` follow machine version 4, which counted only the body for AMQP messages and no others. */
   countSizesAsVersion4(): void {
     this.#countedSizeOf = countedSizeInVersion4
   }
@@ -412,7 +430,7 @@ export class PublishFrame {
   /** Whether the frame ends at `end` and each number and offset in it is valid. Never throws, for any bytes. */
   isValid(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
     if (this.#messages > end || !this.#hasTopics(topicBytesMax)) return false
-    // Most of the machine's time is spent here, so the loop reads the columns itself.
+    // The state machine spends most of its time in this loop, so it reads the frame directly and calls no accessors.
     const view = this.#view
     const topics = this.#topics.length
     let topicAt = this.#topicColumn

@@ -1,12 +1,12 @@
 /**
  * Refused publish frames. A leader proposes one in place of a publish frame that the cluster cannot store now. The
- * sequences of the messages are used up, their bodies never reach the log, and each message gets the code as its
- * outcome.
+ * sequences of the messages are used up, their bodies never reach the log, and each message gets the frame's error
+ * code, such as DiskFull, as its outcome.
  *
  *     header | u8 code
  *
- * The header is that of the publish frame, except for kind, version, length and `tableBytes`, which only says whether the
- * frame was atomic. Only a leader creates such frames.
+ * The header is that of the publish frame, except for kind, version, length and `tableBytes`, which only says whether
+ * the frame was atomic. Only a leader creates such frames.
  */
 import {
   FrameKind,
@@ -30,7 +30,10 @@ const codes: ReadonlyMap<number, RefusedPublishCode> = new Map(
   Object.entries(codeNumbers).map(([code, number]) => [number, code as RefusedPublishCode]),
 )
 
-/** Creates the frame to propose in place of a publish frame, whose header must be complete. Its content is not read. */
+/**
+ * Creates the small frame that the leader proposes in place of a publish frame that it refuses with `code`. Only the
+ * header of `frame` is read, and it must be complete.
+ */
 export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode): Uint8Array {
   const view = viewOf(frame)
   const header: LogHeader = {
@@ -48,7 +51,7 @@ export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode):
 export interface RefusedPublish {
   readonly count: number
   readonly code: RefusedPublishCode
-  /** The messages are refused together, with one outcome. */
+  /** True if the refused frame was atomic, so all its messages get one outcome together. */
   readonly isTransaction: boolean
 }
 

@@ -16,7 +16,10 @@ export type RowFrameKind = {
 
 const writer = new TokenWriter()
 
-/** Encodes the same frame as `encodeSessionFrame`, but faster. Only the widths of the encoded numbers may differ. */
+/**
+ * Encodes a frame whose value is a list of arrays, such as requests. It is faster than `encodeSessionFrame`, and the
+ * result differs only in the widths of the encoded numbers.
+ */
 export function encodeRowFrame<K extends RowFrameKind>(kind: K, rows: SessionFrames[K]): Uint8Array {
   writer.begin(0, Number.POSITIVE_INFINITY)
   writer.byte(kind)
@@ -33,7 +36,7 @@ export function decodeRowFrame(frame: Uint8Array): unknown {
   return readPlainValue(frame, 1)
 }
 
-/** Whether a decoded value is a list of rows. A sparse array is not accepted. */
+/** Whether a decoded value is an array of arrays. The outer array must not have holes. */
 export function isRows(value: unknown): value is unknown[][] {
   if (!Array.isArray(value)) return false
   for (const row of value) if (!Array.isArray(row)) return false
@@ -41,8 +44,8 @@ export function isRows(value: unknown): value is unknown[][] {
 }
 
 /**
- * Returns false, and has written nothing, if a row has an object in it. Only some rows that report errors contain
- * objects.
+ * Writes the rows as a MessagePack array of arrays. If a field is an object or undefined, it discards the output and
+ * returns false, and the caller uses the general encoder. Only some rows that report errors contain objects.
  */
 function writeRows(rows: Rows): boolean {
   writer.arrayHeader(rows.length)

@@ -19,7 +19,7 @@ import { truncate } from '../values/truncate.ts'
 import type { BroadcastCall, BroadcastNotice } from './broadcast.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
-/** The longest name or code of a responder's error that is sent, characters. */
+/** The maximum length of the name or the code of a responder's error, in characters. Longer ones are truncated. */
 const DETAIL_CHARS_MAX = 128
 
 /** The largest frame that clients accept: a message of full size or a part of a backup, with its envelope. */
@@ -59,18 +59,18 @@ export interface Hello {
   readonly acceptsRemoved?: boolean
 }
 
-/** The session is attached, so log frames may follow. */
+/** The node's response to a hello. It says that the session is attached, so the client may send log frames. */
 export interface Welcome {
   readonly version: number
   readonly node: string
   readonly session: number
-  /** Every log frame names this epoch until the next attachment. */
+  /** The number of this attachment of the session. The client puts it into each log frame until it attaches again. */
   readonly epoch: number
   /** The last sequence that the machine has applied or rejected. The client resends later ones. */
   readonly lastSequence: number
   /**
-   * The outcomes that the session keeps, for sequences up to lastSequence. All other sequences up to there were plain
-   * successes.
+   * The errors and results that the session still stores, for sequences up to `lastSequence`. All other messages and
+   * commands up to that sequence have succeeded without a result.
    */
   readonly outcomes: readonly OutcomeNotice[]
   /** The session's consumers that still exist. All others were cancelled meanwhile. */
@@ -84,7 +84,7 @@ export interface Welcome {
   readonly cluster?: string
   /** The machine version in effect, as far as the node knows. Absent if the node is of release 0.1.0. */
   readonly machineVersion?: number
-  /** A ticket for the next hello. Present if the client has logged in with a password. */
+  /** A credential with which the next hello skips the slow password check. Present after a login with a password. */
   readonly ticket?: string
 }
 
@@ -115,7 +115,7 @@ export interface ErrorDetails {
   /** The error's `code` in the responder's application, such as `ENOENT` or 404. */
   readonly code?: string | number
 }
-/** Reads these details from any value, and truncates each to its limit. */
+/** Takes `name` and `code` from a thrown or received value of any type, and truncates long strings. */
 export function readErrorDetails(value: unknown): ErrorDetails {
   const { name, code } = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
   return {
@@ -133,7 +133,7 @@ export type ReplyItem = readonly [
   /** `unseen`: no handler has received the request, so it may be sent to another responder. */
   about?: ErrorDetails & { readonly unseen?: boolean },
 ]
-/** What the requester gets: a message, or a code. */
+/** The answer to a request, as the requester gets it: the responder's message, or an error code with its text. */
 export type RepliedItem = readonly [
   request: number,
   message: Uint8Array | null,
@@ -183,12 +183,15 @@ export interface Query {
     | 'definitions'
     | 'dryRun'
   /**
-   * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic
-   * for `route`; the destination for `isRouted`; the stream for `stream` and `readStream`. Optional for `queuePage` and `virtualHosts`,
-   * and for `consumerGroups`, where it is a stream.
+   * What the query is about: a queue (as for `peek`), an exchange (`exchange`), a topic (`route`), a destination
+   * (`isRouted`), or a stream (as for `readStream`). Optional for `queuePage` and `virtualHosts`, and for
+   * `consumerGroups`, where it is a stream.
    */
   readonly name?: string
-  /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
+  /**
+   * Only for `route`: the exchange whose routing is tested. `name` is then the routing key, and `headers` has the
+   * message's headers, encoded by `headersText`.
+   */
   readonly exchange?: string
   readonly headers?: string
   /**
@@ -196,23 +199,26 @@ export interface Query {
    * `queuePage` and `connections`.
    */
   readonly max?: number
-  /** A substring of the wanted names. This and the next three fields are for `queuePage` and `connections`. */
+  /**
+   * For `queuePage` and `connections`: lists only the names that contain this string. `sort`, `descending` and `offset`
+   * are for the same two queries.
+   */
   readonly search?: string
   readonly sort?: string
   readonly descending?: boolean
-  /** The number of rows to skip. */
+  /** For `queuePage` and `connections`: the number of rows to skip. `storeKeys` and `dryRun` use it as a cursor. */
   readonly offset?: number
-  /** Only for `list`. Default `ready`. */
+  /** For the query `list`: whether it lists the ready, the delayed or the in-flight messages. Default `ready`. */
   readonly state?: MessageState
   /**
-   * For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. The
-   * queries `queues`, `exchanges` and `consumerGroups` answer in pages if this field is present; it is empty for their
-   * first page.
+   * The cursor for paging. For `list`, `locate` and `schedules` it is the `next` of the previous answer. The other
+   * fields must stay the same. The queries `queues`, `exchanges` and `consumerGroups` answer in pages if this field is
+   * present; it is empty for their first page.
    */
   readonly after?: string
-  /** Only for `locate`: up to 100 messages. The answer has every copy of them that is in the queue `name`. */
+  /** For `locate`: up to 100 messages to look for. The answer has every copy of them in the queue `name`. */
   readonly messages?: readonly MessageRef[]
-  /** Only for `locate`. True: the rows have their bodies and errors. Otherwise `message` is empty in each. */
+  /** For `locate`. True: the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
   readonly withBodies?: boolean
   /**
    * For `locate`: searches the messages that the group `name` has not read from its stream yet. For `find`: searches
@@ -226,9 +232,12 @@ export interface Query {
   readonly reason?: DeathReason
   /** Only for `stream`: the answer then has the offsets at this time of the wall clock. */
   readonly timeMs?: number
-  /** Only for `storeValue`. `storeKeys` takes a prefix as `search`, and the `next` of the last answer as `offset`. */
+  /**
+   * For `storeValue`: the key to read. `storeKeys` instead takes a key prefix as `search`, and the `next` of the last
+   * answer as `offset`.
+   */
   readonly key?: string
-  /** Only for `readStream`. */
+  /** For `readStream`: the offsets to read from, the filter by key, and how long to wait for a message. */
   readonly cursor?: StreamCursor
   /** Only for `job`: the node waits this many milliseconds for the result, and does not report a running job. */
   readonly waitMs?: number
@@ -237,13 +246,14 @@ export interface Query {
    * stored between the two queries.
    */
   readonly isRepeated?: boolean
-  /** Only for `find` and `job`. */
+  /** For `find` and `job`: the id of the message to look for, and for `find` the range of the log to search. */
   readonly message?: MessageSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */
   readonly place?: BackupCursor
   /**
-   * Only for `dryRun`: the next commands, each in MessagePack. `offset` is the number of commands before them. A query
-   * without commands ends the dry run, or begins one if it has no `offset`.
+   * For `dryRun`, which tries commands on a copy of the state: the next commands, each in MessagePack. `offset` is the
+   * number of commands that were sent before. A query without commands ends the dry run, or begins one if it has no
+   * `offset`.
    */
   readonly commands?: readonly Uint8Array[]
   /** The password or token for `hashPassword` and `digestToken`. */
@@ -268,11 +278,11 @@ export interface UserInfo {
   readonly denied?: DeniedPatterns
   /** The user's quotas. Absent if the user has none. */
   readonly quotas?: UserQuotas
-  /** The user's current usage. Only users with quotas have this field. */
+  /** How much of each quota the user has used. Only users with quotas have this field. */
   readonly usage?: QuotaUsage
 }
 
-/** The result of `dryRun`. */
+/** The answer to the query `dryRun`, which tries commands on a copy of the state and changes nothing. */
 export interface DryRunResult {
   /** The name of the client's user; empty if it has none. */
   readonly user: string
@@ -280,13 +290,13 @@ export interface DryRunResult {
   readonly refused?: { readonly position: number; readonly code: ErrorCode; readonly message: string }
 }
 
-/** Messages per second. */
+/** The rates of a queue, in messages per second. */
 export interface QueueRates {
-  /** Messages that were published. */
+  /** Messages per second that were published. */
   readonly published: number
-  /** Messages that were delivered to consumers. */
+  /** Messages per second that were delivered to consumers. */
   readonly delivered: number
-  /** Messages that were acked or rejected. */
+  /** Messages per second that were acknowledged or rejected. */
   readonly settled: number
 }
 
@@ -300,7 +310,7 @@ export interface QueueActivity {
 
 /** A client that is connected to the cluster. */
 export interface ConnectionRow {
-  /** Number of its session. */
+  /** The number of the client's session. */
   readonly session: number
   /**
    * The name that the client has set; empty if it has none. For an AMQP client it ends with the client's library and
@@ -314,15 +324,17 @@ export interface ConnectionRow {
   readonly user?: string
   /** The node that the client is connected to. */
   readonly node: string
-  /** Number of its subscriptions, and of its calls of `receive` that wait or hold messages. */
+  /** The number of the client's subscriptions, and of its calls of `receive` that wait or hold messages. */
   readonly consumers: number
-  /** Number of patterns on which it responds to requests. */
+  /** The number of patterns on which the client responds to requests. */
   readonly listeners: number
-  /** Number of messages in flight to it. */
+  /** The number of messages in flight to the client. */
   readonly unsettled: number
 }
 
-/** The message rates of the whole cluster over an interval of a few seconds, and the counts at its end. */
+/**
+ * The message rates of one queue or of the whole cluster over an interval of a few seconds, and the counts at its end.
+ */
 export interface HistoryRow extends QueueRates {
   /** The end of the interval, by the wall clock, milliseconds. */
   readonly atMs: number
@@ -348,7 +360,7 @@ export interface ExchangeInfo
   readonly alternate?: string
 }
 
-/** The result of `exchange`. */
+/** The answer to the query `exchange`: the exchange's settings, and whether publishers must send it their headers. */
 export interface ExchangeState extends ExchangeInfo {
   /**
    * Whether the exchange's messages may reach a headers exchange. If so, the destination of each message must include
@@ -357,20 +369,20 @@ export interface ExchangeState extends ExchangeInfo {
   readonly reachesHeaders: boolean
 }
 
-/** A row of the result of `exchanges`. */
+/** An exchange with its bindings, as the query `exchanges` lists it. */
 export interface ExchangeRow extends ExchangeInfo {
   /** The bindings whose source is this exchange. Bindings to topics are listed with their queues. */
   readonly bindings: readonly ExchangeTarget[]
 }
 
-/** An exchange, with its bindings from other exchanges. */
+/** An exchange as exported definitions list it, with its bindings from other exchanges. */
 export interface DefinedExchange extends ExchangeInfo {
   readonly suspended?: readonly Pick<ExchangeTarget, 'queue' | 'key' | 'arguments'>[]
   readonly protocol?: ProtocolSettings
   readonly boundTo: readonly ExchangeSource[]
 }
 
-/** A row of the result of `virtualHosts`. */
+/** A virtual host, as the query `virtualHosts` lists it. */
 export interface VirtualHostRow {
   /** The name that AMQP clients give in their address. */
   readonly name: string
@@ -384,15 +396,17 @@ export interface VirtualHostRow {
 
 /** The result of `virtualHosts` with a `name`: what must be deleted before that virtual host can be removed. */
 export interface VirtualHostContents {
-  /** Some of its shared queues, by their full names. */
+  /** The full names of some of the virtual host's queues. Exclusive queues are left out. */
   readonly queues: readonly string[]
-  /** Some of its streams. Absent if it has none. */
+  /** The names of some of the virtual host's streams. Absent if it has none. */
   readonly streams?: readonly string[]
-  /** Some of its declared exchanges. */
+  /** The names of some of the virtual host's exchanges. The built-in ones are left out. */
   readonly exchanges: readonly string[]
-  /** The total number of its shared queues, streams and declared exchanges, including those that are not listed. */
+  /** The number of all non-exclusive queues, streams and declared exchanges in the virtual host, listed or not. */
   readonly total: number
-  /** Why deleting these objects would not suffice to remove the virtual host, or would fail midway. */
+  /**
+   * Why deleting the virtual host's queues, streams and exchanges would not suffice to remove it, or would fail midway.
+   */
   readonly obstacle?: string
 }
 
@@ -405,42 +419,44 @@ export interface DefinedQueue {
   readonly bindings: readonly string[]
   /** The queue's bindings from exchanges. Absent if it has none. */
   readonly boundTo?: readonly ExchangeSource[]
-  /** Present only if the queue is a group of a stream. */
+  /** If the queue is a group of a stream: that stream, and the topic patterns that the group receives. */
   readonly group?: { readonly stream: string; readonly match: readonly string[] }
 }
 
-/** A stream without its messages. */
+/** A stream's settings and bindings, as exported definitions list them. */
 export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
   readonly stream: string
   readonly retention: RetentionLimits
   readonly partitions: number
-  /** Absent if the stream has the default segment size. */
+  /** The size of the stream's segment files. Absent if it is the default. */
   readonly segmentBytes?: number
-  /** Absent if the stream keeps no keys. */
+  /** The most keys that the stream may track. Absent if it tracks no keys. */
   readonly maxKeys?: number
-  /** Present only if the stream has the retention 'latest'. */
+  /** The limit on the size of all values. Present only for a store, which is a stream with the retention 'latest'. */
   readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
   readonly compacted?: boolean
   readonly config?: string
 }
 
-/** The result of `definitions`: one page of queues. */
+/**
+ * One page of the cluster's exported definitions: queues, and on some pages streams, exchanges, users and schedules.
+ */
 export interface Definitions {
   readonly queues: readonly DefinedQueue[]
   /** The streams. Present only on the first page, and only if there are any. */
   readonly streams?: readonly DefinedStream[]
-  /** Only on the first page. Built-in exchanges are included only if other exchanges are bound to them. */
+  /** The exchanges, on the first page only. A built-in one is included only if other exchanges are bound to it. */
   readonly exchanges?: readonly DefinedExchange[]
   /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
   readonly virtualHosts?: readonly string[]
-  /** The overrides that operators have set. Only on the first page, like the users. */
+  /** The queue settings that operators have overridden, by name or pattern. Only on the first page, like the users. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {
     readonly user: string
     /** The hash of the password. Empty if the user has no password. */
     readonly password: string
-    /** Digests by the names of the tokens. */
+    /** The digest of each of the user's tokens, by the token's name. */
     readonly tokens: Readonly<Record<string, string>>
     /** The user's access keys by id. Absent if the user has none. */
     readonly accessKeys?: Readonly<Record<string, true>>
@@ -450,17 +466,20 @@ export interface Definitions {
   }[]
   /** Schedules come on the last pages, after all queues. Absent on a page without any. */
   readonly schedules?: readonly ScheduleDefinition[]
-  /** The `name` of the next query. Absent on the last page. */
+  /** The cursor for the next page, which the client passes as `name` in its next query. Absent on the last page. */
   readonly after?: string
 }
 
 /** The cursor of a backup. The client sends it back unchanged. */
 export interface BackupCursor {
-  /** The log index of the checkpoint, or the index that it must reach while it is being created. */
+  /**
+   * The log index of the checkpoint that is backed up. While the node is still creating that checkpoint, the index that
+   * it must reach.
+   */
   readonly index: number
-  /** The number of the next record in the file. Absent while the checkpoint is being created. */
+  /** The number of the next record in the backup file. Absent while the node is still creating the checkpoint. */
   readonly record?: number
-  /** The next chunk of the checkpoint. Absent after the last one. */
+  /** The next chunk of the checkpoint to back up. Absent once all chunks were sent. */
   readonly chunk?: number
   /** The next stream segment to back up, and its next page. Absent before the first segment and after the last. */
   readonly segment?: number
@@ -469,7 +488,7 @@ export interface BackupCursor {
   readonly entry?: number
 }
 
-/** The result of `backup`: the next bytes of the file. */
+/** The answer to the query `backup`: the next bytes of the backup file. */
 export interface BackupPart {
   readonly bytes: Uint8Array
   /** The cursor for the next query. Absent if the file is complete. */
@@ -491,18 +510,18 @@ export interface MessageSearch {
   readonly entries?: readonly number[]
 }
 
-/** The result of `find`. */
+/** The answer to the query `find`: where a message was published, and the queues that have a copy of it now. */
 export interface FoundMessage {
-  /** The remaining range of the log, for the next query. Absent if the search is over. */
+  /** The range of the log that is not searched yet, for the next query. Absent if the search is over. */
   readonly rest?: { readonly from: number; readonly to: number; readonly entries?: readonly number[] }
-  /** The message as it was published. Absent if this part of the log does not have it. */
+  /** The topic and the time of the message's publication. Absent if the searched range of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
   /**
    * The streams whose groups may not have read the message yet. A query with `unread` searches one of these streams.
    */
   readonly streams?: readonly string[]
-  /** Only with `unread`: the `after` of the next query. Absent if the search is over. */
+  /** For a search of unread stream messages: the cursor to pass as `after` next. Absent if the search is over. */
   readonly next?: string
   /**
    * Whether the cluster has ever received a message with this sequence. Absent if that is no longer known, since the
@@ -511,7 +530,7 @@ export interface FoundMessage {
   readonly isKnown?: boolean
 }
 
-/** A message in one queue. */
+/** A copy of the searched message in one queue, with its state there. */
 export interface FoundCopy {
   readonly queue: string
   readonly state: 'waiting' | 'delayed' | 'held'
@@ -521,7 +540,7 @@ export interface FoundCopy {
   readonly deaths: readonly DeadLetterNotice[]
   /** Wall clock, milliseconds: the end of the delay, or of the visibility timeout of a message in flight. */
   readonly untilMs?: number
-  /** The consumer of a message in flight, as in `HeldMessage`. */
+  /** For a message in flight: the number of its consumer. `client` and `node` name that consumer's client and node. */
   readonly consumer?: number
   readonly client?: string
   readonly node?: string
@@ -534,15 +553,15 @@ export interface FoundCopy {
 
 /** A subscription to a queue, or a call of `receive`. */
 export interface QueueConsumer {
-  /** Its number, as in `inFlight`. */
+  /** The number that the cluster gave the consumer. Listings of messages in flight show the same number. */
   readonly consumer: number
   /** The name of the client; empty if it has none. */
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** The maximum number of messages that may be in flight to it. */
+  /** The maximum number of messages that may be in flight to the consumer. */
   readonly prefetch: number
-  /** Number of messages in flight to it. */
+  /** The number of messages in flight to the consumer. */
   readonly unsettled: number
   /** True: a call of `receive`. False: a subscription. */
   readonly isReceive: boolean
@@ -574,15 +593,15 @@ export interface Answer {
   readonly value?: unknown
 }
 
-/** The cluster has cancelled a consumer, because its queue was deleted. */
+/** The cluster has cancelled a consumer, because its queue was deleted or its user has lost the permission for it. */
 export interface CancelledNotice {
   readonly consumer: number
   readonly reason: string
 }
 
 /**
- * The result of a receive: the consumer gets deliveries 1 to `count`, and each of them is delivered. With 0 it gets
- * nothing, and has ended.
+ * Tells the client how many messages its receive has got. They arrive in deliver frames, numbered from 1 to `count`.
+ * With 0 the receive has ended without a message.
  */
 export interface ReceivedNotice {
   readonly consumer: number
@@ -591,7 +610,10 @@ export interface ReceivedNotice {
   readonly taken?: readonly ReceivedRow[]
 }
 
-/** A consumer with `reportsStarts` gets no more messages until its client resumes it (wire/frames/settle.ts). */
+/**
+ * Tells the client that a consumer which has returned a delivery, because no handler was free, gets no more messages
+ * until the client resumes it (wire/frames/settle.ts).
+ */
 export interface SuspendedNotice {
   readonly consumer: number
 }
@@ -609,8 +631,9 @@ export interface Goodbye {
 }
 
 /**
- * Requests a `parted` frame once the node has processed all earlier frames. A client that changes nodes sends nothing
- * more on this socket after that. Frames for the client still arrive here until it is attached elsewhere.
+ * A client's notice that it is leaving this node. The node responds with `parted` once it has processed all earlier
+ * frames. A client that changes nodes sends nothing more on this socket, but frames for it still arrive here until it
+ * is attached elsewhere.
  */
 export interface Leave {
   /** True: the client has no other node and will be offline for a while, so the node must send it no more requests. */
@@ -618,17 +641,18 @@ export interface Leave {
 }
 
 /**
- * The current state of the attachment. The node sends it after it has installed a checkpoint and so skipped entries.
+ * The session's current sequence, outcomes and consumers, as in a welcome. The node sends them after it has installed a
+ * checkpoint, since the client got no confirms or notices for the entries that were skipped.
  */
 export type Resumed = Pick<Welcome, 'lastSequence' | 'outcomes' | 'consumers'>
 
-/** The last frame before the node closes the socket. */
+/** The error for which the node closes the socket. It is the last frame on that socket. */
 export interface Fault {
   readonly code: ErrorCode
   readonly message: string
 }
 
-/** The value of each MessagePack frame. */
+/** For each kind of frame that consists of one MessagePack value, the type of that value. */
 export interface SessionFrames {
   [FrameKind.hello]: Hello
   [FrameKind.request]: readonly RequestItem[]
@@ -678,7 +702,7 @@ export function encodeConfirmFrame(group: number, upTo: number): Uint8Array {
   return frame
 }
 
-/** Throws RangeError if the frame is truncated. */
+/** Returns the sequence up to which a confirm frame confirms publishes. Throws RangeError if the frame is truncated. */
 export function decodeConfirmFrame(frame: Uint8Array): number {
   return viewOf(frame).getFloat64(8, true)
 }

@@ -1,9 +1,10 @@
 /**
- * Settle frames: the outcomes of deliveries, in ranges of delivery numbers. They are not sequenced. An item names the
- * consumer's incarnation and the deliveries, so applying it is idempotent. `sequence` in the header is a tag that the
- * response echoes.
+ * Settle frames: the outcomes of deliveries, in ranges of delivery numbers. They need no sequence numbers: an item
+ * names its consumer and its deliveries by numbers that are never reused, so applying it twice has no effect.
+ * `sequence` in the header is a tag that the response echoes.
  *
- *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
+ *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds,
+ *                       u32 error)
  *            | errors (error-table.ts) | reports (job-reports.ts)
  *
  * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the
@@ -17,7 +18,7 @@ import { type JobReport, type JobReports, readReports, reportsBytes, writeReport
 
 const SETTLE_ITEM_BYTES = 32
 
-/** What an item does with its deliveries. Never renumber the outcomes: log frames are on disk. */
+/** What an item of a settle frame does with its deliveries. Never renumber the outcomes: log frames are on disk. */
 export const SettleOutcome = {
   /** The message is done (ack). */
   accepted: 1,
@@ -27,22 +28,34 @@ export const SettleOutcome = {
   rejected: 3,
   /** The delivery is not settled. Its lease is extended to `ms` after this entry's time. */
   extended: 4,
-  /** As `released`, but not a failure: the handler cannot process the message now. Since machine version 4. */
+  /**
+   * The message is requeued after `ms`, and no failure is counted: the handler cannot process it now. Since machine
+   * version 4.
+   */
   postponed: 5,
-  /** As `released`, but the queue's retry rule sets the backoff. Without a rule it is `ms`. Since machine version 4. */
+  /**
+   * The handler has failed. The message is requeued after the backoff of the queue's retry rule, or after `ms` if there
+   * is no rule. Since machine version 4.
+   */
   failed: 6,
-  /** As `extended`, and the delivery stays in flight even if its client disconnects. Since machine version 4. */
+  /**
+   * The delivery's lease is extended by `ms` from now, and the delivery stays in flight even if its client disconnects.
+   * Since machine version 4.
+   */
   kept: 7,
   /**
-   * The delivery is not settled. A handler has started it, so the expiry of its lease counts as a failure. This outcome
-   * and the next ones are only for consumers with `reportsStarts`.
+   * The delivery is not settled. A handler has started it, so the expiry of its lease counts as a failure. `started`,
+   * `returned` and `resumed` are only for consumers with `reportsStarts`.
    */
   started: 8,
-  /** No handler got the message, and none is free. It is requeued as if never delivered; the consumer is suspended. */
+  /**
+   * No handler got the message, and none is free. The message is requeued as if it was never delivered, and the
+   * consumer is suspended: it gets no messages until it sends `resumed`.
+   */
   returned: 9,
   /** The suspended consumer accepts messages again. The item names no delivery: its `count` is 0. */
   resumed: 10,
-  /** The delivery is not settled. The item only carries a report. For any consumer, since machine version 5. */
+  /** The delivery is not settled. The item only carries a job report, such as progress. Since machine version 5. */
   reported: 11,
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
@@ -53,17 +66,17 @@ export function staysOpen(outcome: SettleOutcome): boolean {
   return outcome === extended || outcome === kept || outcome === started || outcome === reported
 }
 
-/** An item may have the error of its handler since machine version 4. */
+/** One outcome for a range of a consumer's deliveries. Since machine version 4 it may have the handler's error. */
 export interface SettleItem extends HandlerError {
-  /** The consumer's incarnation: the number that the cluster gave it. */
+  /** The number that the cluster gave the consumer. */
   readonly consumer: number
   readonly firstDelivery: number
   /** Deliveries in the range: firstDelivery … firstDelivery + count - 1. */
   readonly count: number
   readonly outcome: SettleOutcome
-  /** The delay of a release, or the length of an extension; 0 otherwise. */
+  /** The delay before a requeued message is redelivered, or the new length of an extended lease; 0 otherwise. */
   readonly ms: number
-  /** A report on the first delivery. Since machine version 5. */
+  /** The start, progress or result of the job in the item's first delivery. Since machine version 5. */
   readonly report?: JobReport | undefined
 }
 
@@ -124,7 +137,7 @@ export function settleItemCount(
   return count > limits.frameSettlesMax || !isComplete ? undefined : count
 }
 
-/** Returns item `i` of a frame whose count was read before. Its values are not checked. */
+/** Returns item `i` of a settle frame that `settleItemCount` has accepted. The item's values are not checked. */
 export function readSettleItem(view: DataView, at: number, i: number): ReadSettleItem {
   const offset = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * i
   return {
@@ -149,14 +162,20 @@ function reportsOffset(view: DataView, at: number): number {
   return at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at) + logHeader.tableBytes(view, at)
 }
 
-/** Returns the reports of a frame whose count was read before. Undefined if they are malformed. Never throws. */
+/**
+ * Returns the job reports of a settle frame that `settleItemCount` has accepted, or undefined if they are malformed.
+ * Never throws.
+ */
 export function settleReports(view: DataView, at: number): JobReports | undefined {
   const start = reportsOffset(view, at)
   const end = at + logHeader.length(view, at)
   return start >= end ? NO_REPORTS : readReports(view, start, end)
 }
 
-/** Returns a copy of a well-formed frame with other reports. With `isBare` the copy has neither items nor errors. */
+/**
+ * Returns a copy of a well-formed settle frame in which `reports` replace its job reports. With `isBare` the copy has
+ * only the header and these reports, and neither items nor errors.
+ */
 export function withReports(frame: Uint8Array, reports: JobReports, isBare = false): Uint8Array {
   const start = isBare ? LOG_HEADER_BYTES : reportsOffset(viewOf(frame), 0)
   const copy = new Uint8Array(start + reportsBytes(reports))
@@ -170,8 +189,8 @@ export function withReports(frame: Uint8Array, reports: JobReports, isBare = fal
 }
 
 /**
- * Returns the frame to propose on a full disk: it settles the same deliveries, but its reports have no values. Never
- * throws.
+ * Returns the settle frame to propose on a full disk. It settles the same deliveries, but omits the progress, return
+ * values and errors in its job reports. Never throws.
  */
 export function withoutValues(frame: Uint8Array): Uint8Array {
   const view = viewOf(frame)

@@ -1,23 +1,25 @@
 /**
- * Splits rows into frames of about the protocol's target size. One event-loop turn may batch any amount, but a receiver
- * accepts only frames of limited size.
+ * Splits a list of rows, such as requests or replies, into frames of about `limits.frameBytesTarget`. One event-loop
+ * turn may batch any amount, but a receiver accepts only frames of limited size.
  */
 import { limits } from '../limits.ts'
 
-/** The maximum number of bytes that a row takes in addition to its message and its strings: numbers, and MessagePack's tokens. */
+/**
+ * An upper bound of the bytes of a request or reply besides its message and strings: numbers and MessagePack headers.
+ */
 const ROW_BYTES = 64
 /** One character of a string takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3
 
-/** The maximum number of bytes that a whole row takes in a frame. They are counted without encoding the row. */
+/** An upper bound of the bytes that a request or reply takes in a frame, computed without encoding it. */
 export function rowBytes(message: Uint8Array | null | undefined, text?: string, otherText?: string): number {
   const characters = (text?.length ?? 0) + (otherText?.length ?? 0)
   return ROW_BYTES + (message?.length ?? 0) + CHARACTER_BYTES_MAX * characters
 }
 
 /**
- * Returns all rows in order, in parts that are not much above the target size. A larger row is alone in its part.
- * `size` is in bytes.
+ * Splits the rows, in order, into one list for each frame, of at most `limits.frameBytesTarget` bytes. A larger row
+ * gets a list of its own. `size` returns the bytes of a row.
  */
 export function splitIntoFrames<T>(rows: readonly T[], size: (row: T) => number): (readonly T[])[] {
   if (rows.length <= 1) return rows.length === 0 ? [] : [rows]

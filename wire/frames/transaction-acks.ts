@@ -11,30 +11,33 @@
 import { ErrorTable, type HandlerError, readError } from './error-table.ts'
 
 export interface DeliveryAck {
-  /** The consumer's incarnation: the number that the cluster gave it. */
+  /** The number that the cluster gave the consumer. */
   readonly consumer: number
   readonly delivery: number
   /** Present if the delivery is rejected, and its message becomes a dead letter. Since machine version 5. */
   readonly rejected?: HandlerError
 }
 
-/** A delivery as it is read. A rejection has the number of its error, which is 0 if it has none. */
+/**
+ * A delivery that a transaction settles, as read from the frame. If it is rejected, `rejected` is the number of its
+ * error in the frame's error table, or 0 for no error.
+ */
 export interface ReadDeliveryAck extends Omit<DeliveryAck, 'rejected'> {
   readonly rejected?: number
 }
 
-/** The bit of `count` that flags rejections. */
+/** The bit in a transaction's count of deliveries that says that some of them are rejected. */
 const REJECTS_MARK = 2 ** 31
 
 const WORD_BYTES = 4
 const ACK_BYTES = 16
 
-/** The size of a section without rejections. */
+/** The encoded size of `count` deliveries in a transaction that rejects none of them. */
 export function acksSize(count: number): number {
   return WORD_BYTES + ACK_BYTES * count
 }
 
-/** Returns the whole section. */
+/** Encodes the deliveries that a transaction acknowledges or rejects, as the section of its publish frame. */
 export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   const errors = new ErrorTable()
   const outcomes = acks.map(({ rejected }) => (rejected === undefined ? 0 : 1 + errors.add(rejected)))
@@ -55,7 +58,9 @@ export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   return bytes
 }
 
-/** Whether the section at `start`, whose end was validated, has the part for rejections. */
+/**
+ * Whether the transaction's list of deliveries at `start` is flagged as having rejections. `acksEnd` must be in bounds.
+ */
 export function hasRejects(view: DataView, start: number): boolean {
   return view.getUint32(start, true) >= REJECTS_MARK
 }
@@ -69,7 +74,10 @@ function errorsOffset(view: DataView, start: number): number {
   return start + acksSize(count) + WORD_BYTES * (count + 1)
 }
 
-/** Returns the offset after the section at `start`. In a malformed frame it may be out of bounds. Never throws. */
+/**
+ * Returns the offset after a transaction's list of deliveries. For a malformed frame it may be out of bounds. Never
+ * throws.
+ */
 export function acksEnd(view: DataView, start: number): number {
   if (start + WORD_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
   if (!hasRejects(view, start)) return start + acksSize(countOf(view, start))
@@ -77,7 +85,7 @@ export function acksEnd(view: DataView, start: number): number {
   return errorsAt > view.byteLength ? errorsAt : errorsAt + view.getUint32(errorsAt - WORD_BYTES, true)
 }
 
-/** Reads a section whose end was validated. */
+/** Reads the deliveries that a transaction settles. The caller must have checked that `acksEnd` is within the frame. */
 export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
   const count = countOf(view, start)
   const outcomesAt = hasRejects(view, start) ? start + acksSize(count) : undefined
@@ -89,7 +97,10 @@ export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
   })
 }
 
-/** Returns the error with this number in a section whose end was validated, or undefined if there is none. */
+/**
+ * Returns the handler error with this number among a transaction's rejections, or undefined if there is none. The
+ * caller must have checked that `acksEnd` is within the frame.
+ */
 export function rejectionError(
   bytes: Uint8Array,
   view: DataView,

@@ -29,8 +29,9 @@ export interface Section {
 }
 
 /**
- * Returns the batch or the pipeline that a transaction's section at `at` stands for, or undefined if the section has
- * deliveries. In a malformed frame the range may be out of bounds. Never throws.
+ * Recognizes a Kafka batch or a Redis pipeline in the form of machine version 5, where a mark replaces a transaction's
+ * count of deliveries at `at`. Returns its kind and byte range, or undefined for a real transaction. In a malformed
+ * frame the range may be out of bounds. Never throws.
  */
 export function markedSection(view: DataView, at: number): Section | undefined {
   if (at + 2 * WORD_BYTES > view.byteLength) return undefined
@@ -42,8 +43,8 @@ export function markedSection(view: DataView, at: number): Section | undefined {
 }
 
 /**
- * Returns a copy of a frame with an extended header in the form of version 5, which is never longer. Returns undefined
- * if that version cannot express the frame, or if the section cannot be located. Never throws.
+ * Converts a frame with an extended header, such as a Kafka batch, to the form that machine version 5 reads. The copy
+ * is never longer. Returns undefined if the frame has a newer attribute, or is too malformed to convert. Never throws.
  */
 export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   const view = viewOf(frame)
@@ -59,7 +60,8 @@ export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   if (sectionAt + (kind === FrameKind.publish ? 0 : WORD_BYTES) > frame.length) return undefined
   if (kind === FrameKind.batch && view.getUint32(sectionAt, true) !== BATCH_HEADER_BYTES) return undefined
 
-  // A batch's mark replaces the length of its section, and a pipeline's mark comes before that length.
+  // Version 5 recognizes batches and pipelines by a u32 mark at the start of their section. A batch's mark replaces the
+  // section's length, and a pipeline's mark is inserted before that length.
   const markAt = LOG_HEADER_BYTES + sectionAt - topicsAt
   const restAt = markAt + (kind === FrameKind.pipeline ? WORD_BYTES : 0)
   const converted = new Uint8Array(restAt + frame.length - sectionAt)

@@ -43,11 +43,14 @@ export interface MessageAttributes {
    * stream. Since machine version 5.
    */
   readonly stream?: string | undefined
-  /** With `stream`: the offset that the key must have, and whether the key is deleted (wire/model/stream.ts). */
+  /**
+   * With `stream`: the offset that the last message of the key must have, and whether the write deletes the key,
+   * encoded by `keyWriteOf` (wire/model/stream.ts).
+   */
   readonly keyWrite?: number | undefined
 }
 
-/** The attributes in which consecutive messages usually differ. They usually share the others. */
+/** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
 type OwnAttribute = 'key' | 'priority' | 'dedupId'
 export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 
@@ -83,14 +86,14 @@ const TEXTS_HEADER_BYTES = 4
 
 const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<AttributeName, number>
 
-/** All bits that stand for an attribute. */
+/** The bit mask of all attributes that this release knows. */
 export const ATTRIBUTE_BITS = 2 ** names.length - 1
 
 const bitsByVersion = Array.from({ length: MACHINE_VERSION + 1 }, (_, version) => {
   return 2 ** names.filter((name) => types[name].machineVersion <= version).length - 1
 })
 
-/** The bits of the attributes that a machine version has. A frame with a higher number has an unknown attribute. */
+/** The bit mask of the attributes that a machine version knows. A frame with a higher mask has an unknown attribute. */
 export function attributeBitsIn(machineVersion: number): number {
   return bitsByVersion[machineVersion]!
 }
@@ -106,7 +109,7 @@ export class AttributeWriter {
    */
   readonly #columns: (number[] | undefined)[] = []
   #bits = 0
-  /** The number of columns. */
+  /** The number of attributes that at least one message has. Each takes one column in the frame. */
   #width = 0
   /** The number of each key and stream name in the frame's list of strings. These repeat often, and are stored once. */
   readonly #keys = new Map<string, number>()
@@ -190,7 +193,7 @@ export class AttributeWriter {
 
 /** The attributes of a frame, read in place. Only `isValid` may be called for a frame that was not validated. */
 export class AttributeReader {
-  /** Offset after the attributes. */
+  /** The offset in the frame at which the attributes and their strings end. */
   readonly end: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
@@ -198,12 +201,12 @@ export class AttributeReader {
   readonly #names: readonly AttributeName[]
   /** The offset of each attribute's column, or 0 if the frame has no column for the attribute. */
   readonly #columns: Record<AttributeName, number> = { ...noColumns }
-  /** The columns of the attributes that messages usually share. */
+  /** The offsets of the frame's attribute columns other than key, priority and `dedupId`, which `isAlike` compares. */
   readonly #common: readonly number[]
   readonly #textsAt: number
-  /** Offsets of the strings that were located so far, and of the next one. */
+  /** The offsets of the attribute strings that were located so far. The last item is where the next string begins. */
   #textStarts: number[]
-  /** Whether keys and ids are read without a leading byte-order mark. */
+  /** Whether keys and ids lose a leading byte-order mark when they are read, as they did in machine version 4. */
   dropsByteOrderMarks = false
 
   constructor(bytes: Uint8Array, view: DataView, start: number, count: number, bits: number) {
@@ -314,7 +317,10 @@ export class AttributeReader {
     return number === undefined ? undefined : readText(this.#bytes, this.#startOf(number), this.#endOf(number))
   }
 
-  /** Whether each value is within its limit. The bytes up to `end` must exist. Never throws. */
+  /**
+   * Whether all attribute values and strings are valid and within their limits. The caller must have checked that the
+   * frame reaches `end`. Never throws.
+   */
   isValid(ttlMsMax: number): boolean {
     let texts: number
     try {
@@ -343,7 +349,10 @@ export class AttributeReader {
     return this.#textStarts[text + 1]!
   }
 
-  /** Locates a string without decoding the others, since a frame may have thousands and be read for one message. */
+  /**
+   * Finds the offsets of the attribute strings up to number `last`. It decodes none, since a frame may have thousands
+   * and be read for one message.
+   */
   #findTexts(last: number): void {
     const starts = this.#textStarts
     while (starts.length <= last + 1) {
@@ -352,7 +361,7 @@ export class AttributeReader {
     }
   }
 
-  /** Returns the number of strings. Throws if the bytes are not a list of strings. */
+  /** Validates the attribute strings and returns their number. Throws if one is truncated, too long or not UTF-8. */
   #checkTexts(): number {
     const starts = [this.#textsAt]
     for (let at = this.#textsAt; at < this.end; starts.push(at)) {

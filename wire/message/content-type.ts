@@ -17,7 +17,10 @@ interface Decoding {
 /** The last parsed content type, since consecutive messages usually have the same one. */
 let latest: Decoding = { contentType: '', format: 'bytes', charset: '' }
 
-/** Throws if the bytes do not match the type, or if the platform does not support its charset. */
+/**
+ * Decodes a body by its MIME type: JSON, text or MessagePack. Other types stay bytes. Throws if the bytes do not match
+ * the type, or if the platform does not support its charset.
+ */
 export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
   if (latest.contentType !== contentType) latest = decodingOf(contentType)
   const { format, charset } = latest

@@ -1,6 +1,7 @@
 /**
- * The dead-letter records of a message in a stream. A queue keeps them beside the message. A stream stores only bytes, so
- * the leader adds them as the last property, and sets a flag.
+ * The dead-letter records of a message in a stream. A record says from which queue and why the message was
+ * dead-lettered. A queue keeps the records beside the message. A stream stores only bytes, so the leader adds them to
+ * the message as its last property, and sets the flag `HAS_HISTORY`.
  */
 import { limits } from '../limits.ts'
 import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
@@ -54,7 +55,10 @@ export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
   }
 }
 
-/** All records of a message: the `later` ones that its queue keeps, and then those that it had in a stream. */
+/**
+ * Returns all dead-letter records of a message, newest first: the `later` ones that its queue keeps, and then those in
+ * its properties, which it got when it was dead-lettered into a stream.
+ */
 export function allDeadLetterRecords<Later extends readonly DeadLetterNotice[] | undefined>(
   message: Uint8Array,
   later: Later,

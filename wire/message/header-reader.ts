@@ -11,12 +11,15 @@ import { Extension } from '../values/value-types.ts'
 import { fieldsText, INCOMPARABLE, NO_HEADERS, valueText } from './header-text.ts'
 import { HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
 
-/** A value with more bytes than this is not compared. */
+/** A header value with more bytes than this is not decoded, and headers exchanges do not compare it. */
 const VALUE_BYTES_MAX = 4096
-/** More values than this are not read, since the machine reads headers while it applies an entry. */
+/**
+ * The most MessagePack values that are scanned in one message's properties. This bounds the work of the state machine,
+ * which reads headers while it applies an entry.
+ */
 const VALUES_MAX = 10_000
 
-/** The extension types that are followed by a value. */
+/** The MessagePack extension types whose content is the next value, which the scanner must skip with them. */
 const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
 const comparable: readonly number[] = [Extension.undefined, Extension.bigint, Extension.date]
 
@@ -69,7 +72,7 @@ class Scanner {
     return String(readValue(name))
   }
 
-  /** Returns the number of entries, and advances to the first one. Returns 0 if the next value is not a map. */
+  /** Reads the header of a MessagePack map and returns its number of entries, or 0 if the next value is not a map. */
   #enterMap(): number {
     const start = this.#at
     if (start < this.#bytes.length && typeAt(this.#bytes, start) !== Token.map) return 0
@@ -99,6 +102,6 @@ class Scanner {
 function isComparable(value: Uint8Array): boolean {
   const type = typeAt(value, 0)
   if (value.length > VALUE_BYTES_MAX || type === Token.map || type === Token.array) return false
-  // The extensions that can be compared have at most one byte for their length.
+  // Undefined, BigInt and Date values have an extension header of at most two bytes. Longer ones are not compared.
   return type !== Token.extension || (headerEnd(value, 0) <= 2 && comparable.includes(value[headerEnd(value, 0)]!))
 }

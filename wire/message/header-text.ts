@@ -7,7 +7,10 @@
  * string, such as `["list 1,2"]`. An empty array stands for a value that is too long to be compared.
  */
 
-/** Longer values are not compared. A binding with such a value is rejected, so no message can match it. */
+/**
+ * Headers exchanges do not compare values that are longer than this in their canonical form. A binding with such a
+ * value is rejected, so no message can match it.
+ */
 const HEADER_CHARS_MAX = 1024
 
 /** The canonical form of no headers at all. */
@@ -21,7 +24,7 @@ export function headersText(headers: Readonly<Record<string, unknown>>): string 
   return fieldsText(new Map(Object.keys(headers).map((name) => [name, valueText(headers[name])])))
 }
 
-/** Like `headersText`, for values that are in their canonical form already. */
+/** Joins headers into their canonical string, sorted by name. Each value must be the result of `valueText` already. */
 export function fieldsText(texts: ReadonlyMap<string, string>): string {
   const names = [...texts.keys()].sort()
   return `{${names.map((name) => `${JSON.stringify(name)}:${texts.get(name)}`).join(',')}}`

@@ -30,8 +30,8 @@ export interface MessageProperties {
 let idleWriter: ValueWriter | undefined
 
 /**
- * Throws MeshError Validation, which names the path of a value that cannot be sent, or PayloadTooLarge. The result may
- * share its buffer with other messages.
+ * Encodes a body and its properties as the bytes of a message. Throws MeshError Validation, which names the path of a
+ * value that cannot be sent, or PayloadTooLarge. The result may share its buffer with other messages.
  */
 export function encodeMessage(
   body: unknown,
@@ -68,7 +68,10 @@ export function encodeProperties(properties: MessageProperties): Uint8Array {
   }
 }
 
-/** Returns a message with a body from `decodeMessage` and these properties. Throws as `encodeMessage` does. */
+/**
+ * Builds a message from a body that is already encoded, as `decodeMessage` returns it, and from new properties. Throws
+ * MeshError Validation or PayloadTooLarge if the properties cannot be encoded.
+ */
 export function withProperties(body: Uint8Array, properties: MessageProperties): Uint8Array {
   const encoded = encodeProperties(properties)
   const message = new Uint8Array(PROPERTIES_AT + encoded.length + body.length)

@@ -31,8 +31,8 @@ export function encodeBytes<B extends Uint8Array>(
 }
 
 /**
- * Returns the parts of a message that a protocol's adapter has encoded. Returns undefined unless the name of the first
- * property equals `protocol` (ASCII, below 32 characters) and the body is bytes.
+ * Returns the protocol-specific properties and the body of a message that an adapter has encoded. Returns undefined
+ * unless the name of the first property equals `protocol` (ASCII, below 32 characters) and the body is bytes.
  */
 export function protocolPartsOf(protocol: string, message: Uint8Array): ProtocolParts | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0 || message[PROPERTIES_AT] !== Tag.map16) return undefined
@@ -56,8 +56,8 @@ export function countedSizeOf(message: Uint8Array): number {
 }
 
 /**
- * The size that counts toward `maxBytes` in machine version 4, which knew one protocol by name and ignored the flag
- * `COUNTS_BODY_ONLY`.
+ * The size of a message that counts toward a queue's `maxBytes` in machine version 4: the body of an AMQP message, and
+ * all bytes of any other. That version ignores the flag `COUNTS_BODY_ONLY`.
  */
 export function countedSizeInVersion4(message: Uint8Array): number {
   return (protocolPartsOf('amqp', message)?.body ?? message).length

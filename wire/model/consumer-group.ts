@@ -4,19 +4,19 @@
  * The error messages are part of the replicated state.
  */
 
-/** The interval at which a node reports the members from which it got heartbeats, milliseconds. */
+/** The interval at which a node tells the cluster which Kafka group members have sent it heartbeats, milliseconds. */
 export const HEARTBEAT_REPORT_MS = 1_000
 
 /**
- * The state of a consumer group. A rebalance has two phases: in `joining` the group waits for all members to join again,
- * and in `syncing` for the assignments of its leader.
+ * The state of a consumer group. A rebalance has two phases: in `joining` the group waits for all members to join
+ * again, and in `syncing` for the assignments of its leader.
  */
 export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
 
-/** Checkpoints store the index in this list. */
+/** All states of a Kafka group. Never reorder this list: checkpoints store indexes into it. */
 export const consumerGroupStates: readonly ConsumerGroupState[] = ['empty', 'joining', 'syncing', 'stable']
 
-/** The position of a consumer group in one stream. Kafka's clients create such groups. */
+/** The position of a Kafka or Redis consumer group in one stream. */
 export interface ConsumerGroupStats {
   /** The name of the group. */
   readonly group: string
@@ -26,13 +26,18 @@ export interface ConsumerGroupStats {
   readonly state: ConsumerGroupState
   /** The number of its members, whichever streams they read. */
   readonly members: number
-  /** The confirmed messages from the committed offsets on. Partitions without a commit do not count. */
+  /** The number of confirmed messages after the group's committed offsets. Partitions without a commit do not count. */
   readonly lag: number
-  /** The lag for each of the `offsets`. Undefined if the node is of release 0.3.0. */
+  /** The group's lag in each partition, in the order of `offsets`. Undefined if the node is of release 0.3.0. */
   readonly unread?: readonly number[]
-  /** About when the oldest unread message was stored, in milliseconds since 1970. Undefined without lag, and if the stream is compacted. */
+  /**
+   * Approximately when the oldest unread message was stored, in milliseconds since 1970. Undefined without lag, and if
+   * the stream is compacted.
+   */
   readonly oldestMs?: number
-  /** Counts the messages that were removed from the stream before the group committed them. Absent on nodes of 0.3.0. */
+  /**
+   * Counts the messages that were removed from the stream before the group committed them. Absent on nodes of 0.3.0.
+   */
   readonly missed?: number
   /** Counts the messages that the group has committed (Kafka) or read (Redis). Absent on nodes of 0.3.0. */
   readonly read?: number
@@ -53,7 +58,7 @@ export interface MemberProtocol {
   readonly metadata: string
 }
 
-/** Names a member. A static member also has an `instance`, which stays the same when its process restarts. */
+/** Names a member of a Kafka group. A static member also has an `instance`, which survives restarts of its process. */
 export interface MemberIdentity {
   readonly group: string
   readonly member: string
@@ -69,12 +74,17 @@ export interface PartitionOffset {
 
 /** The commands of Kafka groups. All exist since machine version 5. */
 export type KafkaGroupCommand =
-  /** JoinGroup. The join is complete when the member's `isJoining` is false again. */
+  /** Kafka's JoinGroup. The join is complete when the rebalance has ended its first phase and `isJoining` is false. */
   | (MemberIdentity & {
       readonly type: 'joinConsumerGroup'
-      /** The sender has just generated the member id. A new static member replaces the member with its `instance`. */
+      /**
+       * True if the adapter has just generated the member id. A new static member replaces the one with its `instance`.
+       */
       readonly isNew?: boolean | undefined
-      /** With `isNew`: only reserves the id for `sessionTimeoutMs`, so that its client knows it before it joins. */
+      /**
+       * With `isNew`: the member does not join yet. Its id is only reserved for `sessionTimeoutMs`, so that the client
+       * learns the id before it joins with it.
+       */
       readonly isPending?: boolean | undefined
       /** The name and the address of the member's client, for operators. */
       readonly client: string
@@ -84,7 +94,8 @@ export type KafkaGroupCommand =
       /** How long each phase of a rebalance may take. The group uses the longest timeout of all its members. */
       readonly rebalanceTimeoutMs: number
       /**
-       * All members must have the same type and at least one protocol in common. The preferred protocol comes first.
+       * The kind of group, such as `consumer`, which all members must share. They must also have one of the assignment
+       * `protocols` in common; each member lists its preferred one first.
        */
       readonly protocolType: string
       readonly protocols: readonly MemberProtocol[]
@@ -135,7 +146,7 @@ export interface MemberView {
   readonly client: string
   readonly host: string
   readonly protocols: readonly MemberProtocol[]
-  /** In base64. Empty unless the group is stable. */
+  /** The member's partitions, as the group's leader has encoded them, in base64. Empty unless the group is stable. */
   readonly assignment: string
   /** Whether the member has joined in this rebalance, and is waiting for the other members. */
   readonly isJoining: boolean
@@ -146,13 +157,15 @@ export interface KafkaGroupView {
   readonly name: string
   readonly state: ConsumerGroupState
   readonly generation: number
-  /** Empty if the group has never had a member. */
+  /** The kind of group that its members have named, such as `consumer`. Empty if it has never had a member. */
   readonly protocolType: string
-  /** The protocol of this generation, and the member id of its leader. Empty if there is none. */
+  /**
+   * The assignment strategy of this generation. `leader` is the id of the member that assigns. Empty if there is none.
+   */
   readonly protocol: string
   readonly leader: string
   readonly members: ReadonlyMap<string, MemberView>
-  /** The static members, by their instances. */
+  /** The static members, which keep their identity across restarts, by their instance ids. */
   readonly instances: ReadonlyMap<string, MemberView>
   /** The committed offsets, by stream and partition. */
   readonly offsets: ReadonlyMap<string, ReadonlyMap<number, Pick<PartitionOffset, 'offset' | 'metadata'>>>

@@ -65,8 +65,9 @@ export interface OutgoingDelivery {
   readonly key?: string | undefined
   readonly priority?: number | undefined
   /**
-   * The topic by which a client chooses the subscription, for a message from another queue whose topic matches no
-   * binding of this queue. It is the topic that the message had in this queue before, or else the name of the queue.
+   * The topic by which the client chooses the handler for a message that came from another queue, if the message's own
+   * topic matches no binding of this queue. It is the topic that the message had when it was in this queue before, or
+   * else the name of the queue.
    */
   readonly dispatchTopic?: string | undefined
 }

@@ -43,7 +43,7 @@ export function exchangeDestination({ exchange, keys, headers }: ExchangeDestina
   return [start, headers ?? '', ...keys.slice(1)].join(SEPARATOR)
 }
 
-/** Returns the exchange with the keys, or undefined if the destination is a topic or a queue. */
+/** Returns the exchange, routing keys and headers of a destination, or undefined if it is a topic or a queue. */
 export function destinedExchange(destination: string): ExchangeDestination | undefined {
   if (!destination.startsWith(EXCHANGE_MARK)) return undefined
   const [exchange = '', key = '', headers = '', ...others] = destination.slice(EXCHANGE_MARK.length).split(SEPARATOR)

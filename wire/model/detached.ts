@@ -4,7 +4,7 @@
  */
 import type { MessageHandle } from './queued-message.ts'
 
-/** Names one detached delivery, on every node and after restarts. */
+/** Identifies one delivery of an SQS receive, so that any node can settle it, also after restarts. */
 export interface Receipt {
   /** The id of the queue. A later queue of the same name has another one. */
   readonly queue: number
@@ -30,7 +30,7 @@ export interface ReceivedRow extends Receipt {
 
 export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const
 /**
- * What a settlement does:
+ * What a settlement does with a message from an SQS receive, whose *deadline* is the end of its visibility timeout:
  * - `ack` deletes the message while it is in flight.
  * - `ackLate` also deletes it after the deadline, even if another SQS receive holds it or it is a dead letter.
  * - `release` requeues it and counts as a failure, as a deadline does.
@@ -42,11 +42,11 @@ export type DetachedAction = (typeof detachedActions)[number]
 export interface DetachedSettlement extends Receipt {
   readonly action: DetachedAction
   readonly ms?: number
-  /** True: `release` and `extend` also apply after the deadline. Machine version 5 ignores it. */
+  /** True: `release` and `extend` also apply after the visibility timeout has ended. Machine version 5 ignores it. */
   readonly late?: boolean | undefined
 }
 
-/** Why a settlement had no effect. */
+/** Why the settlement of a message from an SQS receive had no effect. */
 export const Unsettled = {
   /** The receipt is of another queue. */
   foreign: 1,
@@ -59,9 +59,9 @@ export type Unsettled = (typeof Unsettled)[keyof typeof Unsettled]
 
 export type DetachedCommand =
   /**
-   * An SQS receive. It is like the command `receive`, but the deliveries are detached, and `visibilityTimeoutMs` may be
-   * 0. The `received` frame has their receipts. Result: { consumer }, the number that the frames with the messages
-   * carry.
+   * An SQS receive. It is like the command `receive`, but the deliveries belong to the queue and outlive the session,
+   * and `visibilityTimeoutMs` may be 0. The `received` frame has their receipts. Result: { consumer }, the number that
+   * the frames with the messages carry.
    */
   | {
       readonly type: 'take'
@@ -81,7 +81,7 @@ export type DetachedCommand =
       readonly requestId?: string | undefined
     }
   /**
-   * Settles detached deliveries by their receipts. Result: a value of `Unsettled` for each settlement that had no
-   * effect, by its index in the list.
+   * Settles deliveries of SQS receives by their receipts. Result: a value of `Unsettled` for each settlement that had
+   * no effect, by its index in the list.
    */
   | { readonly type: 'settleDetached'; readonly queue: string; readonly settlements: readonly DetachedSettlement[] }

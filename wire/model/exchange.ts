@@ -17,15 +17,15 @@ export const matchModes: readonly unknown[] = ['all', 'any', 'all-with-x', 'any-
 /** The highest weight of a binding of a consistent-hash exchange. */
 export const WEIGHT_MAX = 1_000_000
 
-/** Whether a binding of a consistent-hash exchange may have this key. */
+/** Whether a binding key is a valid weight for a consistent-hash exchange: an integer from 1 to `WEIGHT_MAX`. */
 export function isWeight(key: string): boolean {
   return /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
 }
 
-/** The length of the keys that an adapter generates for subscriptions, in hexadecimal digits. */
+/** The length of the binding key that identifies an SNS subscription, in hexadecimal digits. */
 export const SUBSCRIPTION_KEY_CHARS = 16
 
-/** The first machine version in which the binding of a subscription outlives its queue. */
+/** The first machine version that keeps the binding of an SNS subscription, suspended, when its queue is deleted. */
 export const SUSPENDED_BINDINGS_VERSION = 6
 
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
@@ -60,7 +60,9 @@ export interface ExchangeTarget {
   readonly key: string
   /** The binding's arguments, encoded by `headersText`. Absent if it has none. */
   readonly arguments?: string
-  /** The binding is an SNS subscription that routes nothing: its queue is absent, or its creator may not use the topic. */
+  /**
+   * The binding is an SNS subscription that routes nothing: its queue is absent, or its creator may not use the topic.
+   */
   readonly suspended?: true
 }
 
@@ -79,8 +81,8 @@ export interface ExchangeSettings {
   /** How the exchange matches messages to bindings. */
   readonly kind: ExchangeKind
   /**
-   * The value is only stored, for clients that compare it when they declare the exchange. Every exchange is as durable
-   * as queues are. Default true.
+   * Has no effect, since every exchange is durable. The value is only stored, for clients that compare it when they
+   * declare the exchange again. Default true.
    */
   readonly durable?: boolean
   /** The exchange is deleted with the last binding of which it is the source. Default false. */
@@ -94,9 +96,9 @@ export interface ExchangeSettings {
   /** AMQP publishers delay a message to this exchange with the header `x-delay`. Since machine version 5. */
   readonly delayed?: boolean
   /**
-   * A `dedupId` belongs to the exchange, whatever the routing keys, and counts even if no queue gets its message. The
-   * messages of one transaction may share an id: all of them are stored, or all are duplicates. A declaration that omits
-   * this setting does not compare it. Since machine version 5.
+   * True: a message is a duplicate if its `dedupId` was published to this exchange before, with any routing key, and
+   * even if no queue got that message. The messages of one transaction may share an id: all of them are stored, or all
+   * are duplicates. An exchange that exists can be declared again without this setting. Since machine version 5.
    */
   readonly deduplicates?: boolean
 }

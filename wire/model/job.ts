@@ -1,9 +1,9 @@
 /** Jobs: the messages of a queue with the setting `results`, as nodes describe them to clients. */
 
-/** The machine version that introduced results. */
+/** The machine version that introduced the queue setting `results`, which stores the results of jobs. */
 export const RESULTS_VERSION = 5
 
-/** The default of `results.max`. */
+/** How many job results a queue keeps if its setting `results` has no `max`. */
 export const DEFAULT_RESULTS_MAX = 100_000
 
 /** The maximum number of jobs that one query lists. */
@@ -33,6 +33,6 @@ export interface JobRow {
   readonly wallMs: number
   /** The progress, the return value or the `HandlerError`, encoded as a message. Absent if there is none. */
   readonly value?: Uint8Array
-  /** Why the value is missing. `unreadable` means that the node could not read the value from its log. */
+  /** Why the job's value is missing. `unreadable` means that the node could not read the value from its log. */
   readonly omitted?: Omission | 'unreadable'
 }

@@ -1,9 +1,10 @@
 /**
- * The id of a message in the form of a UUID, for protocols whose clients expect one. It has 16 bits of a hash of the
- * cluster's prefix, the session and the sequence with 53 bits each, and the marks of version 4, which validators accept.
+ * The id of a message in the form of a UUID, for protocols whose clients expect one. It consists of a 16-bit hash of
+ * the cluster's id prefix, the session and the sequence with 53 bits each, and the version and variant bits of a
+ * version 4 UUID, so that validators accept it.
  *
- * Where each queue must see its own id for a shared message, the highest bit of the hash is inverted, and the upper 20 bits of
- * the sequence are a hash of the queue.
+ * If the copies of one message in several queues need different ids, the highest bit of the hash is inverted, and a
+ * hash of the queue replaces the upper 20 bits of the sequence.
  */
 const PART_BITS = 53n
 const PART_MASK = (1n << PART_BITS) - 1n
@@ -16,8 +17,8 @@ export const COPY_HASHES = 2 ** 20
 const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i
 
 /**
- * Returns the UUID of a message. `copy` is the hash of a queue, below `COPY_HASHES`. The hash is left out if the
- * sequence number is so large that it needs those bits.
+ * Returns the UUID of a message. `copy`, a hash of a queue below `COPY_HASHES`, gives that queue's copy of the message
+ * an id of its own. It is ignored if the sequence number is so large that it needs those bits.
  */
 export function messageUuid(prefix: string, session: number, sequence: number, copy?: number): string {
   const isCopy = copy !== undefined && sequence < 2 ** COPY_SEQUENCE_BITS

@@ -117,7 +117,9 @@ export function hasLoneSurrogate(text: string): boolean {
   return false
 }
 
-/** Throws MeshError Validation if one of the checks that the SDK shares with the cluster has found a problem. */
+/**
+ * Throws MeshError Validation with a clearer form of `problem`, the result of a check such as `topicProblem`, if set.
+ */
 export function rejectProblem(problem: string | undefined): void {
   if (problem !== undefined) fail(explainProblem(problem))
 }

@@ -61,8 +61,8 @@ export interface Permissions {
 /** The stored form of a password, as `hashPassword` returns it. */
 export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
 /**
- * The stored form of a password of which only a salted SHA-2 digest was known, as `wrapDigest` returns it. Since machine
- * version 5.
+ * The stored form of a password of which only a salted SHA-2 digest was known, as `wrapDigest` returns it. Since
+ * machine version 5.
  */
 export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
 /** The stored form of a token, as `digestToken` returns it. */
@@ -79,7 +79,7 @@ export interface AccessKey {
 /** Changes of a user's access keys, by id: true adds the key, and null removes it. */
 export type AccessKeyChanges = Readonly<Record<string, true | null>>
 
-/** Returns why this is not an entry of `AccessKeyChanges`, or undefined if it is one. */
+/** Returns why the id of an access key or its change (true or null) is invalid, or undefined if both are valid. */
 export function accessKeyProblem(id: string, change: unknown): string | undefined {
   // The error does not quote the id, since it may be a secret that was given by mistake.
   if (!/^[A-Z0-9]{20}$/.test(id)) return 'the id of an access key must be 20 upper-case letters and digits'
@@ -108,9 +108,9 @@ export function isPlainPermission(permission: string): permission is PlainRight 
 }
 
 /**
- * Whether the granted permissions include `permission` for the subject. The subject is a topic, a queue name, or a pattern,
- * in which case every name that it matches must be allowed. Without a subject, the permission must be granted for at
- * least one name.
+ * Whether the granted permissions include `permission` for the subject. The subject is a topic, a queue name or a
+ * pattern. For a pattern, every name that it matches must be allowed. Without a subject, the permission must be granted
+ * for at least one name.
  */
 export function includesPermission(rights: UserRights, permission: Permission, subject?: string): boolean {
   if (permission === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
@@ -137,7 +137,7 @@ export function missingPermission(user: string, permission: Permission, subject?
   return `the user '${user}' lacks the right '${permission}' for ${what}`
 }
 
-/** The error text for a user whose permissions match the name of another session's exclusive queue. */
+/** The error text for a user who tries to read the messages of another session's exclusive queue. */
 export function exclusiveMessagesText(queue: string): string {
   return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
@@ -161,7 +161,7 @@ export function permissionProblem(permission: string, value: unknown): string | 
   return undefined
 }
 
-/** Returns why these patterns cannot be denied, or undefined if they can. */
+/** Returns why `value` is not a valid list of denied patterns for this permission, or undefined if it is one. */
 export function deniedProblem(permission: string, value: unknown): string | undefined {
   if (isPatternPermission(permission)) return permissionProblem(permission, value)
   return `only these rights have patterns to deny: ${Object.keys(patternPermissions).join(', ')}`
@@ -171,13 +171,13 @@ export function deniedProblem(permission: string, value: unknown): string | unde
 export function overlaps(first: string, second: string): boolean {
   const [a, b] = [first.split('.'), second.split('.')]
   const width = b.length + 1
-  // The pairs of positions in the two patterns that some common sequence of words can reach. The loop also visits the
-  // pairs that it adds.
+  // A search over pairs of word indexes, one in each pattern, that some common sequence of words can reach. Each pair
+  // is encoded as one number. The loop also visits the pairs that it adds.
   const reached = new Set([0])
   for (const at of reached) {
     const [x, y] = [a[Math.floor(at / width)], b[at % width]]
     if (x === '#' || y === '#') {
-      // A `#` ends here, or consumes the next word of the other pattern.
+      // A `#` either matches no further word, or matches the next word of the other pattern.
       if (x !== undefined) reached.add(at + width)
       if (y !== undefined) reached.add(at + 1)
     } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*')) reached.add(at + width + 1)
@@ -193,7 +193,8 @@ export function overlaps(first: string, second: string): boolean {
 export function covers(pattern: string, subject: string): boolean {
   if (pattern === subject || pattern === '#') return true
   const words = pattern.split('.')
-  // Positions in the pattern that the words so far can lead to. A `#` may stand for no word, so it can be skipped.
+  // The word indexes in the pattern at which matching can continue after the subject's words so far. A `#` may match no
+  // word, so it can be skipped.
   let reached = skipping(words, new Set([0]))
   for (const word of subject.split('.')) {
     const next = new Set<number>()

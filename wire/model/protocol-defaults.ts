@@ -1,19 +1,25 @@
 /**
- * The settings that a queue or stream has only because of the protocol that created it. They yield when a second protocol
- * declares the object or writes to it (docs/internals/adr/0038-defaults-yield-to-a-second-protocol.md).
+ * The settings that a queue or stream has only because of the protocol that created it. They no longer apply once a
+ * second protocol declares the queue or stream, or writes to it
+ * (docs/internals/adr/0038-defaults-yield-to-a-second-protocol.md).
  */
 import type { QueueSettings } from './queue-settings.ts'
 
-/** The first machine version that merges defaults, and knows the readers of streams. */
+/**
+ * The first machine version in which one protocol's default settings give way to a second protocol, and in which
+ * clients that need a single partition can register as readers of a stream.
+ */
 export const SHARING_VERSION = 6
 
-/** The tags of protocols. That of an adapter is its key in the node's options. */
+/**
+ * The short names by which commands and the state identify protocols. An adapter's is its key in the node's options.
+ */
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 
 /** The queue settings that can be a protocol's defaults. Any of them can be unset without invalidating the others. */
 export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
 export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
-/** The stream settings that can be defaults. `binding` stands for whether the stream is bound to its own name. */
+/** The stream settings that can be a protocol's defaults. `binding` is whether the stream is bound to its own name. */
 export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const
 
 export type DefaultName = (typeof QUEUE_DEFAULTS)[number] | (typeof STREAM_DEFAULTS)[number]
@@ -29,7 +35,10 @@ export function isProtocolTag(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z0-9]{1,31}$/.test(value)
 }
 
-/** The settings of an AMQP queue that follow from the absence of an argument. Undefined for other queues. */
+/**
+ * Returns which settings of a queue that AMQP declared are only AMQP's defaults, because the declaration had no
+ * argument for them. Undefined for other queues.
+ */
 export function amqpDefaultsOf({ amqp, deadLetter, maxPriority }: QueueSettings): ProtocolDefaults | undefined {
   if (!amqp) return undefined
   const names: DefaultName[] = []

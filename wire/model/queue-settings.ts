@@ -36,9 +36,9 @@ export interface QueueSettings {
   readonly retry?: RetryRule | undefined
   /**
    * The destination of messages that were rejected, have failed too often, have expired or exceed a length limit. A
-   * string names a queue or stream, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
-   * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all
-   * of them.
+   * string names a queue or stream, which must exist; default: `meshmq.dead-letters`. With false these messages are
+   * deleted, except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or
+   * deletes all of them.
    */
   readonly deadLetter?: string | false | DeadLetterRoute | undefined
   /**
@@ -58,8 +58,8 @@ export interface QueueSettings {
    */
   readonly maxLength?: number | undefined
   /**
-   * The maximum number of bytes of ready messages. Only messages that were published while any queue had this setting count.
-   * Default: no limit.
+   * The maximum number of bytes of ready messages. The cluster records message sizes only while at least one queue has
+   * this setting, and messages from other times do not count. Default: no limit.
    */
   readonly maxBytes?: number | undefined
   /**
@@ -124,15 +124,15 @@ export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>
 export interface ProtocolSettings {
   /** The protocol's tag: 1 to 31 lower-case letters and digits. */
   readonly name: string
-  /** Strings, integers and booleans; at most 32,000 bytes as JSON. */
+  /** The settings by name: strings, integers and booleans, with at most 32,000 bytes as JSON. */
   readonly values: Readonly<Record<string, string | number | boolean>>
 }
 
 /** At most `count` messages are delivered in any window of `perMs` milliseconds. */
 export interface Rate {
-  /** From 1 to 1,000,000. */
+  /** The number of deliveries in one window, from 1 to 1,000,000. */
   readonly count: number
-  /** Milliseconds, from 1 to a day. */
+  /** The length of the window, in milliseconds, from 1 to a day. */
   readonly perMs: number
 }
 
@@ -160,12 +160,13 @@ const overflows: readonly unknown[] = ['reject', 'drop-oldest', 'reject-dead-let
 /** Exponential backoff: `initialMs` after the first failure, then `factor` times as long each time, up to `maxMs`. */
 export interface RetryRule {
   /**
-   * Milliseconds, from 0 to a day; default 1,000. Jitter makes each backoff between half and all of its nominal time.
+   * The backoff after the first failure, in milliseconds, from 0 to a day; default 1,000. Jitter makes each backoff
+   * between half and all of its nominal time.
    */
   readonly initialMs?: number | undefined
-  /** An integer from 1 to 100; default 2. */
+  /** Each further failure multiplies the backoff by this integer, from 1 to 100; default 2. */
   readonly factor?: number | undefined
-  /** Milliseconds, from 1 to a day; default 1 hour. */
+  /** The longest backoff, in milliseconds, from 1 to a day; default 1 hour. */
   readonly maxMs?: number | undefined
 }
 
@@ -340,7 +341,7 @@ function opaqueMapProblem(name: string, value: unknown): string | undefined {
   return `${name} must have at most ${OPAQUE_CHARACTERS_MAX} characters as JSON`
 }
 
-/** The exchange '' is the default exchange of AMQP. */
+/** Returns why a dead-letter route to an exchange is invalid, or undefined. The empty name is the default exchange. */
 function exchangeRouteProblem(
   name: string,
   { exchange, key = '' }: Readonly<Record<string, unknown>>,

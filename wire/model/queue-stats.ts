@@ -2,7 +2,7 @@
 import type { DeathReason } from './delivery.ts'
 import type { GroupStats } from './stream.ts'
 
-/** Returns the part of `ready` that a group has not read from its stream yet. */
+/** Returns how many of a stream group's `ready` messages are still only in its stream. 0 for an ordinary queue. */
 export function unreadOf({ group }: Pick<BaseQueueStats, 'group'>): number {
   return group?.unread?.reduce((sum, count) => sum + count, 0) ?? 0
 }
@@ -14,13 +14,19 @@ export interface BaseQueueStats {
   readonly durable: boolean
   /** True if the queue belongs to one client. */
   readonly exclusive: boolean
-  /** The number of ready messages, which wait for a consumer. For a group it includes the unread messages of its stream. */
+  /**
+   * The number of ready messages, which wait for a consumer. For a stream group it includes the unread messages of its
+   * stream.
+   */
   readonly ready: number
   /** The number of messages in flight: delivered, and not yet settled. */
   readonly unsettled: number
   /** The number of delayed messages, which are not due yet. */
   readonly delayed: number
-  /** The number of consumers whose clients are connected or within their grace period, not counting `receive`. */
+  /**
+   * The number of consumers whose clients are connected or have only just disconnected. Calls of `receive` do not
+   * count.
+   */
   readonly consumers: number
   /** True while the queue is paused. Undefined if the node is of release 0.1.0. */
   readonly paused?: boolean
@@ -52,17 +58,17 @@ export interface RedriveStats {
   readonly redrive: number
   /** The target queue. Undefined if each dead letter returns to the queue that it came from. */
   readonly to?: string
-  /** The option `origin`. */
+  /** Set if the redrive moves only the dead letters that came from this queue. */
   readonly origin?: string
   /** Set if the redrive moves only the dead letters that came from the queues of this user. */
   readonly user?: string
-  /** The option `reason`. */
+  /** Set if the redrive moves only the dead letters with this reason. */
   readonly reason?: DeathReason
-  /** The option `perSecond`. */
+  /** The most messages that are moved per second, if a limit was given. */
   readonly perSecond?: number
   /** True for a move, which takes all ready messages and not only dead letters. */
   readonly isMove?: true
-  /** The option `max` of a move. */
+  /** The most messages that the move takes in total, if a limit was given. */
   readonly max?: number
   /** The number of messages that were moved so far. */
   readonly moved: number

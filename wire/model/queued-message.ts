@@ -14,7 +14,9 @@ export type MessageState = (typeof messageStates)[number]
  */
 export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
 
-/** A `dedupId` with the message that it names. */
+/**
+ * A `dedupId` that the cluster stores, with the id (session and sequence) of the message that was published with it.
+ */
 export interface RememberedId {
   readonly dedupId: string
   readonly session: number
@@ -26,7 +28,7 @@ export interface RememberedId {
  * become stale when the message changes its state. A stale handle names no message.
  */
 export interface MessageHandle {
-  /** The position of the message in the log. */
+  /** The index of the log entry that has the message. `position` is where the message is in that entry. */
   readonly index: number
   readonly position: number
   /**
@@ -34,7 +36,10 @@ export interface MessageHandle {
    */
   readonly orderIndex?: number
   readonly orderNumber?: number
-  /** The list that holds a ready message: the list of its key, or else one of the lists of its priority level. */
+  /**
+   * Where the queue holds a ready message: in the list of its ordering `key`, or else in the `list` of its priority
+   * `level`.
+   */
   readonly key?: string
   readonly level?: number
   readonly list?: string
@@ -52,7 +57,10 @@ export interface MessageHandle {
 /** The machine version from which the unread messages of a group can be removed and moved. */
 export const UNREAD_MESSAGES_VERSION = 6
 
-/** Where a message is in a stream. A delayed one has no offset yet, so its position in the log names it. */
+/**
+ * Where a message is in a stream: its partition and offset. A delayed message has no offset yet, so its place in the
+ * log and its due time identify it.
+ */
 export type UnreadPosition =
   | { readonly partition: number; readonly offset: number }
   | { readonly index: number; readonly position: number; readonly dueMs: number; readonly isByClock: boolean }
@@ -60,7 +68,10 @@ export type UnreadPosition =
 /** Names a message that a stream group has not read yet. `queue` is the id of the group's queue. */
 export type UnreadHandle = UnreadPosition & { readonly queue: number }
 
-/** A row of the results of `list` and `locate`. `attempt` is the number of the present delivery, or of the next one. */
+/**
+ * A message as the queries `list` and `locate` return it. `attempt` is the number of its present delivery if it is in
+ * flight, and else of its next one.
+ */
 export interface QueuedMessage extends OutgoingDelivery {
   readonly state: MessageState
   readonly handle: MessageHandle
@@ -80,11 +91,14 @@ export interface QueuedMessage extends OutgoingDelivery {
   readonly node?: string
 }
 
-/** The result of `list` and `locate`. */
+/** One page of messages, in the answer to the query `list` or `locate`. */
 export interface MessagePage {
   readonly messages: readonly QueuedMessage[]
-  /** The `after` of the next query. Absent if there are no more messages. A page with `next` may be short, or empty. */
+  /** The cursor to pass as `after` for the next page. Absent on the last page. Other pages may be short, or empty. */
   readonly next?: string
-  /** Only for `locate`. True if the queue is a group, so a query with `unread` may find further messages. */
+  /**
+   * Only for `locate`. True if the queue is a stream group, so a query with `unread` may find further messages that the
+   * group has not read from its stream yet.
+   */
   readonly isGroup?: true
 }

@@ -1,12 +1,12 @@
 /** Quotas: the limits of a user on shared resources. The error texts are part of the replicated state. */
 
-/** What each quota counts. Checkpoints hold the quotas in this order. */
+/** The quotas, each with the noun that errors use for it. Never reorder them: checkpoints store them in this order. */
 export const quotaNouns = {
   /** Queues that the user has created, those of its subscriptions included. */
   queues: 'queues',
   /** Stored deduplication ids of the user's messages. */
   dedupIds: 'dedup ids',
-  /** Connections to all nodes together. */
+  /** The user's connections to all nodes together. */
   connections: 'connections',
   /** Schedules that the user owns. */
   schedules: 'schedules',
@@ -26,7 +26,7 @@ export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 export type UserQuotas = { readonly [Q in Quota]?: number }
 /** Changes of a user's quotas. Null removes a quota. */
 export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
-/** The current usage of a user. */
+/** How much a user currently has of each resource that a quota can limit. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
 /** Returns why this value is invalid for the quota, or undefined if it is valid. */

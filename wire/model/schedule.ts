@@ -21,7 +21,7 @@ export interface ScheduleRule {
 
 /** A schedule as a client sets it, and as exported definitions list it. Exactly one of `topic` and `queue` is set. */
 export interface ScheduleDefinition extends ScheduleRule {
-  /** Its id, which has the form of a queue name. It is also the key of its messages. */
+  /** The schedule's id, which has the form of a queue name. It is also the ordering key of the schedule's messages. */
   readonly schedule: string
   /** The topic that its messages are published to. */
   readonly topic?: string
@@ -29,7 +29,7 @@ export interface ScheduleDefinition extends ScheduleRule {
   readonly queue?: string
   /** The encoded message (wire/message/message.ts) in base64, from `toBase64`. */
   readonly message: string
-  /** Default `last`. */
+  /** Which runs are published late if they were missed: the `last` one (default), `all` or `none`. */
   readonly missed?: MissedPolicy
   /** The priority of its messages. */
   readonly priority?: number
@@ -43,6 +43,8 @@ export interface ScheduleDefinition extends ScheduleRule {
 }
 
 /**
+ * The reasons why a schedule does not publish as it should:
+ *
  * - `forbidden`: the owner may not publish to the destination, so runs are skipped.
  * - `unroutable`: no queue or stream gets the messages, so runs are skipped.
  * - `full`: a queue is full. The run stays due, and is tried once a second.
@@ -59,9 +61,9 @@ export interface ScheduleProblem {
   readonly message: string
 }
 
-/** A row of the result of `schedules`. All times are by the wall clock, milliseconds. */
+/** A schedule with its state, as the query `schedules` lists it. All times are by the wall clock, milliseconds. */
 export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
-  /** As in the definition. Only in the answer for a single schedule, and only for its owner or an admin. */
+  /** The encoded message in base64. Only in the answer for a single schedule, and only for its owner or an admin. */
   readonly message?: string
   readonly missed: MissedPolicy
   readonly owner: string
@@ -80,7 +82,7 @@ export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
 /** The result of `schedules`: a page of schedules in the order of their ids. */
 export interface SchedulePage {
   readonly schedules: readonly ScheduleInfo[]
-  /** The `after` of the next query. Absent on the last page. */
+  /** The cursor to pass as `after` for the next page. Absent on the last page. */
   readonly next?: string
 }
 
@@ -111,7 +113,10 @@ export function scheduleIdProblem(id: unknown): string | undefined {
   return queueNameProblem(id)?.replace('queue name', 'schedule id')
 }
 
-/** Checks the form of a rule. Only a node knows whether `cron` and `timeZone` make sense (the query `nextRuns`). */
+/**
+ * Returns why the form of a schedule's rule is invalid, or undefined. It does not parse `cron` or look up `timeZone`; a
+ * node does that in the query `nextRuns`.
+ */
 export function scheduleRuleProblem({ cron, timeZone, everyMs }: Unchecked<ScheduleRule>): string | undefined {
   if ((cron === undefined) === (everyMs === undefined)) return 'a schedule needs either cron or everyMs'
   if (cron === undefined) {

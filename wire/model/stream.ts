@@ -13,7 +13,10 @@ export const STREAMS_VERSION = 5
 export interface RetentionLimits {
   /** Messages are kept for this many milliseconds. Time in which the whole cluster is down does not count. */
   readonly ageMs?: number | undefined
-  /** The newest messages with this many bytes are kept, and up to a segment, 64 KiB or one message more. */
+  /**
+   * At least this many bytes of the newest messages are kept. Messages are removed in blocks, so up to a segment, 64
+   * KiB or one message more may stay.
+   */
   readonly bytes?: number | undefined
   /** Exactly this many of the newest messages are kept. */
   readonly count?: number | undefined
@@ -76,7 +79,10 @@ export interface PartitionStats {
   readonly count?: number
 }
 
-/** Returns all end offsets of a partition, including those that its statistics omit because they equal another one. */
+/**
+ * Returns the offsets `stable`, `readableEnd` and `confirmedEnd` of a partition. Its statistics omit each of them when
+ * it has its usual value, which this function fills in.
+ */
 export function endsOf(
   partition: PartitionStats,
 ): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {
@@ -89,10 +95,13 @@ export function messageCount(partitions: readonly PartitionStats[]): number {
   return partitions.reduce((sum, { first, next, count }) => sum + (count ?? next - first), 0)
 }
 
-/** The answer to the query `stream`, and a row of `streams`. */
+/** A stream's settings and statistics, as the queries `stream` and `streams` return them. */
 export interface StreamInfo {
   readonly stream: string
-  /** Differs between streams that had the same name, and changes when a backup is restored. */
+  /**
+   * A string that tells whether saved offsets still apply. It differs between streams that had the same name, and
+   * changes when a backup is restored.
+   */
   readonly identity: string
   readonly retention: RetentionLimits
   readonly segmentBytes: number
@@ -113,9 +122,12 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
 }
 
-/** Where the cursor of a stream group is placed. */
+/** The offsets at which a stream group begins to read, when it is created or moved. */
 export interface GroupStart {
-  /** Default `'first'`. Partitions beyond a list of offsets begin at 0. */
+  /**
+   * The oldest message (`'first'`, the default), the next one to be published (`'new'`), or an offset for each
+   * partition. Partitions beyond the end of that list begin at 0.
+   */
   readonly start?: 'first' | 'new' | readonly number[]
   /** If `start` lists offsets: the identity of the stream that these offsets belong to. */
   readonly identity?: string
@@ -129,7 +141,10 @@ export interface GroupStats {
   readonly stream: string
   /** The patterns of the topics that the group receives, sorted. Empty if it receives all topics. */
   readonly match: readonly string[]
-  /** The messages that the group has still to deliver, without those in flight. With `match` it is an upper bound. */
+  /**
+   * The number of messages that the group has still to deliver, without those in flight. If the group filters topics
+   * with `match`, it is an upper bound.
+   */
   readonly lag: number
   /**
    * For each partition, the messages that the group has not read into its queue yet. Undefined if the node is of
@@ -137,10 +152,14 @@ export interface GroupStats {
    */
   readonly unread?: readonly number[]
   /**
-   * About when the oldest unread message was stored, in milliseconds since 1970. Undefined if only retries are left.
+   * Approximately when the oldest unread message was stored, in milliseconds since 1970. Undefined if only retries are
+   * left.
    */
   readonly oldestMs?: number
-  /** The messages that were removed or lost before the group read them. With `match` it is an upper bound. */
+  /**
+   * The number of messages that were removed or lost before the group read them. If the group filters topics with
+   * `match`, it is an upper bound.
+   */
   readonly missed: number
   /** For each partition, the next offset that the group will read into its queue. */
   readonly offsets: readonly number[]
@@ -161,7 +180,7 @@ export interface StreamCounts {
   readonly delayed: number
 }
 
-/** What an adapter needs of a stream for each request. */
+/** The settings of a stream that adapters look up for each request, without any statistics. */
 export interface StreamMetadata {
   readonly name: string
   readonly id: number
@@ -182,7 +201,10 @@ export interface StreamMetadata {
   readonly config: string
 }
 
-/** The offsets of a partition. Those from `stable` on may belong to open transactions. */
+/**
+ * A partition's oldest offset (`first`), the next one to be assigned (`next`), and the first one of an open Kafka
+ * transaction (`stable`), which equals `next` if none is open.
+ */
 export interface PartitionOffsets {
   readonly first: number
   readonly stable: number
@@ -194,10 +216,10 @@ export interface PartitionOffsets {
   readonly endsWithDeletion: boolean
 }
 
-/** In a `StreamCursor`, the oldest offset that the partition has at the time of the read. */
+/** A placeholder offset in a `StreamCursor`. It stands for the oldest offset that the partition has when it is read. */
 export const OLDEST_OFFSET = -1
 
-/** What a reader asks for. */
+/** A reader's request for the next messages of a stream: where to continue, where to stop, and which keys to read. */
 export interface StreamCursor {
   readonly identity: string
   /** The next offset of each partition. Without `ends`, further partitions are read from offset 0. */
@@ -209,7 +231,10 @@ export interface StreamCursor {
    */
   readonly key?: string
   readonly prefix?: string
-  /** With `key`: the offset of a message with that key, at which this read ends. Its value is `StreamPage.earlier`. */
+  /**
+   * With `key`: the offset of the last message of that key to read. The reader takes it from `StreamPage.earlier`, when
+   * the key has too many messages for one read.
+   */
   readonly keyEnd?: number
   /**
    * Only with the retention 'latest': the offset in each partition at which the reader's snapshot was taken. Below it,
@@ -225,21 +250,27 @@ export type OffsetRange = readonly [partition: number, offset: number, count: nu
 
 /** The answer to the query `readStream`. */
 export interface StreamPage {
-  /** The cursor's offsets for all partitions that are read, with `OLDEST_OFFSET` resolved. */
+  /** The offset in each partition at which the read began. `OLDEST_OFFSET` is replaced by the real offset. */
   readonly offsets: readonly number[]
   /** The offsets of the messages, in their order. */
   readonly ranges: readonly OffsetRange[]
   /** A deliver frame with the messages. Absent: there are none. */
   readonly messages?: Uint8Array
-  /** Set if the next messages of a partition no longer exist. Such an answer has no messages. */
+  /** The next offsets of a partition, if their messages no longer exist. Such an answer has no messages. */
   readonly gap?: OffsetRange
-  /** Set, in an empty answer, if the key has too many messages. The reader must first read those up to this offset. */
+  /**
+   * Set if a read by key finds too many messages for one answer, which is then empty. The reader must first read the
+   * older ones, by passing this offset as `keyEnd`.
+   */
   readonly earlier?: number
-  /** Only with the retention 'latest': whether the stream had no further message. A tombstone has no bytes. */
+  /**
+   * Only with the retention 'latest': whether the read has reached the end of the stream. In such an answer, a message
+   * without bytes means that its key was deleted.
+   */
   readonly isAtEnd?: boolean
 }
 
-/** The answer to the query `storeValue`, unless the key has no value. */
+/** The current value of a key in a store, as the query `storeValue` returns it for a key that has one. */
 export interface StoredValue {
   readonly offset: number
   readonly wallMs: number
@@ -264,7 +295,7 @@ export interface KeyWrite {
   readonly kind: (typeof KEY_WRITE_KINDS)[number]
 }
 
-/** The highest offset that an append may expect. */
+/** The highest offset that a conditional append may expect for its key, so that `keyWriteOf` yields a safe integer. */
 export const EXPECTED_OFFSET_MAX = 2 ** 50
 
 /** Encodes the message attribute `keyWrite`. Returns undefined for an unconditional set, which needs no attribute. */

@@ -7,7 +7,7 @@ export function topicMatches(pattern: string, topic: string): boolean {
   const parts = pattern.split('.')
   const words = topic.split('.')
   let part = 0
-  /** The positions at which pattern and topic continue after the last `#`. */
+  /** Where matching resumes after a mismatch: the pattern's word after its last `#`, and the topic's word to try. */
   let resumePart = -1
   let resumeWord = 0
   for (let word = 0; word < words.length; ) {

@@ -7,18 +7,23 @@ import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
 import { covers, overlaps, type Permissions } from './permissions.ts'
 
-/** The machine version that introduced virtual hosts, the further exchange types and the higher limits. */
+/**
+ * The machine version that introduced virtual hosts, consistent-hash exchanges, and higher limits on consumers,
+ * bindings and exclusive queues.
+ */
 export const VIRTUAL_HOSTS_VERSION = 5
 
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
 
-/** The local name under which a virtual host's default exchange is addressed. Its routing keys are local queue names. */
+/**
+ * The local name under which a virtual host's default exchange is addressed. Its routing keys are local queue names.
+ */
 export const DEFAULT_EXCHANGE_NAME = 'amq.default'
 
-/** The maximum number of bytes of a prefix. The prefix counts toward the length of every name in the virtual host. */
+/** The maximum number of bytes of a virtual host's name prefix, which counts toward the length of each of its names. */
 const PREFIX_BYTES_MAX = 100
-/** The first words of names that the cluster and the SDK create. */
+/** The first words of the names that the cluster and the SDK create. No virtual host may have one as its name. */
 const reservedPrefixes: readonly string[] = ['amq', 'meshmq', 'sub']
 const encoder = new TextEncoder()
 
@@ -29,8 +34,8 @@ export interface Prefixes {
 
 /** Returns the first word of the full names in this virtual host. `decodeName` reverses it. */
 export function prefixOf(virtualHost: string): string {
-  // Dots are escaped in lower case (`%2e`), so that a prefix differs from the names that `encodeName` and `Namespace`
-  // escape in upper case.
+  // Dots are escaped in lower case (`%2e`), while ordinary names escape them in upper case (`%2E`). So no escaped name
+  // in the virtual host `/` can be mistaken for a name with this prefix.
   return virtualHost
     .split('.')
     .map((part) => encodeName(part))
@@ -73,7 +78,7 @@ export class Namespace {
   readonly defaultExchange: string
   readonly #prefixes: Prefixes
 
-  /** `prefixes` is read at each call, so it may change. */
+  /** `prefixes` are those of all virtual hosts. They are read at each call, so later changes to them take effect. */
   constructor(name: string, prefixes: Prefixes) {
     this.name = name
     this.prefix = name === ROOT_HOST ? undefined : prefixOf(name)
@@ -81,7 +86,7 @@ export class Namespace {
     this.#prefixes = prefixes
   }
 
-  /** The namespace that has this full name. */
+  /** Returns the namespace of the virtual host to which a full queue or exchange name belongs. */
   static of(fullName: string, prefixes: Prefixes): Namespace {
     const prefix = prefixIn(fullName, prefixes)
     return new Namespace(prefix === undefined ? ROOT_HOST : decodeName(prefix), prefixes)
@@ -110,12 +115,12 @@ export class Namespace {
     return decodeName(isPrefixed ? fullName.slice(this.prefix.length + 1) : fullName)
   }
 
-  /** Like `fullName`. The empty name is that of the default exchange. */
+  /** Returns the full name for an exchange's local name. The empty name means the virtual host's default exchange. */
   fullExchange(name: string): string {
     return name === '' ? this.defaultExchange : this.fullName(name)
   }
 
-  /** Reverses `fullExchange`. */
+  /** Returns the local name for an exchange's full name. The virtual host's default exchange has the empty name. */
   localExchange(fullName: string): string {
     return fullName === this.defaultExchange ? '' : this.localName(fullName)
   }
@@ -125,7 +130,7 @@ export class Namespace {
   }
 }
 
-/** Whether the user has a permission for any name in the virtual host. */
+/** Whether the user has the permission `queues` or `publish` for at least one name in the virtual host. */
 export function mayUseHost({ rights, denied }: Permissions, prefix: string): boolean {
   const names = allOf(prefix)
   return (['queues', 'publish'] as const).some((permission) => {

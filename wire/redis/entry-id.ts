@@ -8,7 +8,7 @@ export const ID_MAX = 2n ** 128n - 1n
 
 const ID_TEXT = /^\d{1,20}-\d{1,20}$/
 
-/** The lowest id of this millisecond. */
+/** The lowest Redis entry id whose time part is this millisecond. */
 export function idAtTime(wallMs: number): bigint {
   return BigInt(Math.max(0, Math.floor(wallMs))) << 64n
 }

@@ -16,12 +16,15 @@ import { storeDestination } from '../model/stream.ts'
 
 export const VALUE_STORE = 'meshmq.keys'
 
-/** For this long after a Redis client has used a stream, the cluster refuses changes that would lock the client out. */
+/**
+ * For this long after a Redis client has used a stream, the cluster refuses changes that would make the stream unusable
+ * for Redis, such as adding partitions.
+ */
 export const REDIS_CLIENT_ACTIVE_MS = 300_000
-/** The streams for which one session can register as a reader. */
+/** The maximum number of streams for which one session can register as a reader (`addStreamReader`). */
 export const READERS_PER_SESSION_MAX = 256
 
-/** `other` is a queue or stream that Redis cannot use, such as a stream with several partitions. */
+/** What a Redis key can be. `other` is a queue or stream that Redis cannot use, such as one with several partitions. */
 export const keyKinds = ['none', 'value', 'list', 'stream', 'other'] as const
 export type KeyKind = (typeof keyKinds)[number]
 
@@ -48,7 +51,9 @@ export interface OperationFields {
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
   /** EXPIRE and its variants. A `ttlMs` of 0 deletes the key, and a missing `ttlMs` means PERSIST. */
   expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
-  /** DEL. A queue that was not created by a push, or that is in use, is only purged. */
+  /**
+   * DEL. If the key is a list whose queue was declared (not created by a push) or is in use, the queue is only emptied.
+   */
   delete: object
 
   /** LPUSH and RPUSH. */
@@ -71,8 +76,8 @@ export interface OperationFields {
    */
   peek: { readonly start: number; readonly stop: number }
   /**
-   * LREM. `messages` are stored elements. `pushed` are elements that earlier pushes of the transaction have added,
-   * given by their numbers in the frame.
+   * LREM, with the elements to remove already chosen by the adapter. `messages` are elements that the list stores.
+   * `pushed` are elements that earlier pushes of the transaction have added, given by their numbers in the frame.
    */
   remove: { readonly messages: readonly MessageHandle[]; readonly pushed?: readonly number[] | undefined }
 
@@ -196,26 +201,26 @@ export function deletesKey(operation: Operation): boolean {
 }
 
 /**
- * What must hold for a key before a transaction is applied. WATCH uses this, and so do commands that have read the key
- * first.
+ * What must hold for a Redis key, or else the transaction is not applied. WATCH uses conditions, and so do commands
+ * such as INCR, which the adapter computes from a value that it has read before.
  */
 export interface Condition {
   readonly name: string
   readonly version?: string | undefined
   readonly kinds?: readonly KeyKind[] | undefined
-  /** These messages must be ready in the list. */
+  /** Elements that must still be in the list, and not in flight to a consumer. */
   readonly messages?: readonly MessageHandle[] | undefined
 }
 
 /**
- * Consecutive entries with consecutive ids. `id` is the id of the first entry, and is empty for the marker of a Kafka
- * transaction.
+ * Consecutive stream entries with consecutive Redis ids. `id` is the id of the first entry, and is empty for the marker
+ * of a Kafka transaction.
  */
 export type IdRange = readonly [offset: number, count: number, id: string]
 
 /**
- * The ids of sealed entries that a transaction needs. The sender provides them, because the machine does not read
- * segments.
+ * The Redis ids that a transaction needs of entries in stream segments. The adapter that sends the transaction provides
+ * them, because the state machine does not read segments.
  */
 export interface SealedIds {
   readonly streamId: number
@@ -224,8 +229,8 @@ export interface SealedIds {
   /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
   /**
-   * `runs` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
-   * ids, provided that it has found at least one entry.
+   * True if the adapter has provided as many id ranges (`runs`) as fit. XREADGROUP then stops at their end instead of
+   * asking for more ids, provided that it has found at least one entry.
    */
   readonly isFull?: boolean | undefined
 }
@@ -250,7 +255,7 @@ export function namesOf(operation: Operation): readonly string[] {
 
 const TO_STORE = storeDestination(VALUE_STORE)
 
-/** The destination that the operation's messages have in their frame. */
+/** The destination in the frame for the messages of a Redis write: the store of values, a list's queue, or a stream. */
 export function messageDestination({ type, name }: Operation): string {
   return type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
 }

@@ -40,7 +40,9 @@ export interface Entry {
 
 export interface KeyDescription {
   readonly kind: KeyKind
-  /** Changes whenever the key does. It is empty for a missing key and for an empty list. */
+  /**
+   * A string that changes whenever the key does, as WATCH needs. It is empty for a missing key and for an empty list.
+   */
   readonly version: string
   /** The number of messages of a list or a stream. */
   readonly length: number
@@ -48,8 +50,8 @@ export interface KeyDescription {
   readonly ttlMs?: number
   readonly logRange?: LogRange
   /**
-   * For a missing value whose name a list or stream shares: the description of that list or stream. LLEN, XLEN and
-   * XREAD use it.
+   * If the key is described as a value that does not exist, and a list or stream has the same name: the description of
+   * that list or stream. LLEN, XLEN and XREAD use it.
    */
   readonly shadowed?: KeyDescription | undefined
   /**
@@ -81,8 +83,8 @@ export interface GroupRow {
   readonly name: string
   readonly lastId: bigint
   /**
-   * The numbers of entries that the group has passed and has yet to read. Undefined if the group was set to an id that
-   * its stream had not reached.
+   * How many entries the group has read (`read`), and how many it has yet to read (`lag`). Both are undefined if the
+   * group was set to an id that its stream had not reached.
    */
   readonly read: number | undefined
   readonly lag: number | undefined
@@ -110,7 +112,7 @@ export interface Results extends Record<OperationType, object> {
   push: { readonly length: number }
   /** `name` is the list that was popped. It is undefined if no list had a message. */
   pop: { readonly name: string | undefined; readonly logRanges: readonly LogRange[] }
-  /** The messages in their order from left to right. */
+  /** The list elements that LRANGE or LINDEX has found, from left to right. */
   peek: { readonly messages: readonly MessageHandle[] }
   remove: Counted
   /** The id of the first appended entry. */
@@ -118,7 +120,8 @@ export interface Results extends Record<OperationType, object> {
   trim: Counted
   erase: Counted
   /**
-   * `rest` is set if the range has more offsets than this result covers. `lastId` and `version` describe the stream.
+   * The entries that XRANGE or XREAD has found. If the result is incomplete, `rest` has the offsets that remain to be
+   * read. `lastId` and `version` describe the stream.
    */
   range: Entries & {
     readonly rest: RangeRest | undefined
@@ -138,7 +141,7 @@ export interface Results extends Record<OperationType, object> {
   moveGroup: object
   deleteGroup: Counted
   addConsumer: Counted
-  /** The number of pending entries that the consumer had. */
+  /** The number of pending entries that the deleted consumer had. */
   deleteConsumer: Counted
   take: Entries
   retake: Entries
@@ -152,7 +155,7 @@ export interface Results extends Record<OperationType, object> {
   claimIdle: Entries & { readonly dropped: readonly bigint[]; readonly next: bigint }
 }
 
-/** A failed operation has changed nothing. The other operations of its transaction still take effect. */
+/** Why a Redis operation failed. It has changed nothing; the other operations of its transaction still take effect. */
 export type Failure =
   | {
       readonly failure:
@@ -170,15 +173,18 @@ export type Failure =
 export type Result<Type extends OperationType = OperationType> = Results[Type] | Failure
 
 /**
- * What the machine needs to know about sealed entries: the offsets of `ids`, or the ids of `count` entries beginning at
- * `offset`.
+ * What the state machine needs to know about entries in stream segments before it can apply a transaction: the offsets
+ * of `ids`, or the ids of `count` entries from `offset` on. The adapter looks them up and tries again.
  */
 export type Need = { readonly name: string; readonly streamId: number } & (
   | { readonly ids: readonly bigint[] }
   | { readonly offset: number; readonly count: number }
 )
 
-/** Why a transaction was not applied. `unmet` is the index of the condition that does not hold. */
+/**
+ * Why a Redis transaction was not applied: the condition with the index `unmet` does not hold, the adapter must first
+ * provide ids from stream segments (`needs`), or there is an error.
+ */
 export type Stop =
   | { readonly unmet: number }
   | { readonly needs: readonly Need[] }
@@ -191,6 +197,9 @@ export type Stop =
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
-  /** A read from a replica has seen a key whose TTL has ended by the node's clock, but not yet in machine time. */
+  /**
+   * True if a read from the replica has seen a key whose TTL has ended by the node's clock, but not yet in machine
+   * time. The adapter then repeats the read through the log.
+   */
   readonly mayBeExpired?: boolean | undefined
 }

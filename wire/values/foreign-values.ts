@@ -3,11 +3,14 @@
  * meanings there, so only the specification applies, and no data is dropped.
  */
 
-/** The only extension type that the specification defines. */
+/** The type of MessagePack's timestamp, the only extension that its specification defines. */
 const TIMESTAMP = -1
 const NANOSECONDS_MAX = 999_999_999
 
-/** Returns a Date for a timestamp that a Date can hold, else the extension as it is. `type` is signed. */
+/**
+ * Decodes another library's MessagePack extension: a Date for a timestamp that a Date can hold, and otherwise the type
+ * and the raw data. `type` is a signed byte.
+ */
 export function foreignExtension(type: number, data: Uint8Array): Date | { type: number; data: Uint8Array } {
   return (type === TIMESTAMP ? dateOf(data) : undefined) ?? { type, data }
 }

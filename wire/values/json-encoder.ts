@@ -6,7 +6,7 @@ import { MeshError } from '../errors.ts'
 import { TokenWriter, TooManyBytes } from './token-writer.ts'
 import { DEPTH_MAX, EncodedValue } from './value-writer.ts'
 
-/** A step ends after about this many characters. */
+/** One call of `step` converts about this many characters of JSON, so that the caller can yield in between. */
 const STEP_CHARS = 16 * 1024
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -17,7 +17,7 @@ const literals: Readonly<Record<string, boolean | null>> = { n: null, f: false, 
 /** An object or an array whose end has not been read yet. */
 interface Container {
   readonly end: '}' | ']'
-  /** The result of the token writer's `openMap` or `openArray`. */
+  /** Where the container begins in the output, as `openMap` or `openArray` has returned it. Closing it needs this. */
   readonly opened: number
   /** The container's offset in the JSON. */
   readonly start: number
@@ -30,7 +30,7 @@ export class JsonEncoder {
   readonly #tokens = new TokenWriter()
   readonly #open: Container[] = []
   #at = 0
-  /** Whether a value comes next. Otherwise a value has just ended. */
+  /** True if the parser expects a JSON value next. False if it expects a comma, a closing bracket or the end. */
   #expectsValue = true
 
   constructor(text: string, bytesMax: number) {
@@ -40,8 +40,9 @@ export class JsonEncoder {
   }
 
   /**
-   * Returns the value after the last step, and undefined before. Throws SyntaxError if the text is not JSON, and
-   * MeshError Validation or PayloadTooLarge for a value that value-writer.ts rejects too.
+   * Converts the next part of the JSON. Returns the encoded value if the text is finished, and else undefined. Throws
+   * SyntaxError if the text is not JSON, and MeshError Validation or PayloadTooLarge for a value that value-writer.ts
+   * rejects too.
    */
   step(): EncodedValue | undefined {
     try {
@@ -105,7 +106,10 @@ export class JsonEncoder {
     this.#at++
   }
 
-  /** Returns the container's length in the JSON. The token writer may have had to move all of its content. */
+  /**
+   * Ends an object or array, and returns its length in the JSON. Closing may move all of its encoded content, so the
+   * caller ends the step after a long one.
+   */
   #close({ end, opened, size, start }: Container): number {
     this.#open.pop()
     if (end === '}') this.#tokens.closeMap(opened, size)

@@ -17,7 +17,7 @@ export function encode(value: unknown): Uint8Array {
   return packr.pack(value)
 }
 
-/** Throws if the bytes are not exactly one MessagePack value. */
+/** Decodes the MessagePack of a frame. Throws if the bytes are not exactly one value. */
 export function decode(bytes: Uint8Array): unknown {
   return readPlainValue(bytes)
 }

@@ -17,16 +17,18 @@ const loneSurrogate = /\p{Surrogate}/u
 export class TooManyBytes extends Error {}
 
 export class TokenWriter {
-  /** The buffer for small messages, and where its free part begins while a large message is written. */
+  /**
+   * The buffer that small messages share. While a large message is written to a buffer of its own, `#sharedAt`
+   * remembers where the free part of this one begins.
+   */
   #shared: Uint8Array = new Uint8Array(BUFFER_BYTES)
   #sharedAt = 0
-  /** The shared buffer, or that of one large message. */
+  /** The buffer that is being written: the one that small messages share, or a large message's own. */
   #bytes: Uint8Array = this.#shared
   #view = new DataView(this.#bytes.buffer)
-  /** The offset of the next token. */
   #at = 0
   #start = 0
-  /** A token that begins after this point may not fit. */
+  /** The last offset at which a token header is sure to fit into the buffer. Beyond it the buffer must grow first. */
   #safeEnd = BUFFER_BYTES - TOKEN_BYTES
   #bytesMax = 0
 
@@ -41,8 +43,8 @@ export class TokenWriter {
   }
 
   /**
-   * Returns everything that was written since `begin`. A small result shares its buffer with others. A large one has its
-   * own, which the caller may pass to `releaseBuffer`. Throws TooManyBytes.
+   * Returns everything that was written since `begin`. A small result shares its buffer with others. A large one has
+   * its own, which the caller may pass to `releaseBuffer`. Throws TooManyBytes.
    */
   end(): Uint8Array {
     const size = this.#at - this.#start
@@ -51,7 +53,7 @@ export class TokenWriter {
     const result = bytes.subarray(this.#start, this.#at)
     if (bytes === this.#shared) return result
     this.#use(this.#shared, this.#sharedAt)
-    // The result of a large message must not keep in memory a buffer that is far larger.
+    // Copy the result if its buffer is over a quarter too large, since the result keeps the whole buffer in memory.
     if (bytes.length <= 1.25 * size) return result
     const copy = takeBuffer(size)
     copy.set(result)
@@ -122,7 +124,6 @@ export class TokenWriter {
     this.#at += bytes
   }
 
-  /** Writes a MessagePack binary value. */
   binary(bytes: Uint8Array): void {
     const { length } = bytes
     if (this.#at + length > this.#safeEnd) this.#grow(length, length)
@@ -132,7 +133,7 @@ export class TokenWriter {
     this.#append(bytes)
   }
 
-  /** Writes bytes that are tokens already. */
+  /** Copies bytes that are MessagePack already. */
   encoded(bytes: Uint8Array): void {
     if (this.#at + bytes.length > this.#safeEnd) this.#grow(bytes.length, bytes.length)
     this.#append(bytes)
@@ -157,7 +158,7 @@ export class TokenWriter {
     this.#bytes[this.#at++] = byte
   }
 
-  /** Writes an extension of 4, 8 or 12 bytes: one, two or three words. */
+  /** Writes a MessagePack extension whose data is one, two or three 32-bit words. */
   extensionOfWords(type: number, words: readonly number[]): void {
     this.#reserve()
     if (words.length === 3) {
@@ -234,7 +235,7 @@ export class TokenWriter {
     this.#move(Math.max(BUFFER_BYTES, 2 * written + most + 2 * TOKEN_BYTES), written)
   }
 
-  /** Continues in a new buffer, which begins with the last `written` bytes. */
+  /** Switches to a new buffer of `size` bytes, and copies the `written` bytes of the unfinished message into it. */
   #move(size: number, written: number): void {
     const previous = this.#bytes
     const bytes = size > BUFFER_BYTES ? takeBuffer(size) : new Uint8Array(size)
@@ -279,7 +280,7 @@ export class TokenWriter {
   /** Writes a long string at `at` with the platform's encoder. Returns the number of bytes written. */
   #longText(text: string, at: number): number {
     const { written } = encoder.encodeInto(text, this.#bytes.subarray(at))
-    // The platform has replaced a lone surrogate with another character.
+    // TextEncoder replaces a lone surrogate with U+FFFD, so a string that has one is written again by the loop.
     return written > text.length && loneSurrogate.test(text) ? this.#characters(text, at) : written
   }
 

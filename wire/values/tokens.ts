@@ -1,6 +1,6 @@
 /**
- * Reads and writes single tokens of MessagePack in place, for code that inspects or builds a message without decoding it.
- * Outside the state machine, only this file, token-writer.ts and value-reader.ts know the tag bytes. The latter two
+ * Reads and writes single tokens of MessagePack in place, for code that inspects or builds a message without decoding
+ * it. Outside the state machine, only this file, token-writer.ts and value-reader.ts know the tag bytes. The latter two
  * handle whole values and use literal tags, since the tables here would make them about 7 % slower.
  *
  * The header of a token is a tag byte and an *argument*, which is an integer's value, a container's number of entries,
@@ -12,32 +12,35 @@ export const Token = {
   unused: 0,
   nil: 1,
   boolean: 2,
-  /** An integer whose value is the argument. */
+  /** An integer that is stored in the token's header: from -32 to 2^32 - 1. */
   integer: 3,
   array: 4,
   map: 5,
-  // The following types have a payload.
+  // Tokens of the following types have payload bytes after their header. `tokenEnd` relies on this order.
   string: 6,
   binary: 7,
-  /** Any other number. */
+  /** A number that is stored as a payload: a float, a 64-bit integer, or an integer in a signed format. */
   number: 8,
-  /** A byte with the extension's type comes before the payload. */
+  /** A MessagePack extension. A byte with the extension's type comes between the header and the payload. */
   extension: 9,
 } as const
 export type Token = (typeof Token)[keyof typeof Token]
 
-/** Some tags, by their names in the specification. `fixmap` is the tag of an empty map. */
+/** Some MessagePack tag bytes, by their names in the specification. `fixmap` is the tag of an empty map. */
 export const Tag = { fixmap: 0x80, nil: 0xc0, array32: 0xdd, map16: 0xde, map32: 0xdf } as const
 const [FIXSTR, STR_8, BIN_8] = [0xa0, 0xd9, 0xc4]
 
-/** By tag: the type, the number of argument bytes after the tag, and the argument if that number is 0. */
+/**
+ * Three lookup tables, indexed by tag byte: the token's type, how many bytes after the tag hold its length or value
+ * (the *argument*), and the argument itself if the tag implies it.
+ */
 const tokenTypes = new Uint8Array(256)
 const argumentBytes = new Uint8Array(256)
 const fixedArguments = new Int8Array(256)
 
 /**
- * Fills the lookup tables for consecutive tags from `first` on: their type, and in `table` either their numbers of
- * argument bytes or their arguments.
+ * Fills the lookup tables for one tag byte per item of `values`, from `first` on. All get the token type `type`, and
+ * `values` go into `table`: the widths of the tokens' length or value fields, or the values that the tags imply.
  */
 function describe(first: number, type: Token, table: Uint8Array | Int8Array, values: readonly number[]): void {
   tokenTypes.fill(type, first, first + values.length)
@@ -97,7 +100,10 @@ export function typeAt(bytes: Uint8Array, at: number): Token | undefined {
   return at < bytes.length ? (tokenTypes[bytes[at]!] as Token) : undefined
 }
 
-/** The argument of the token at `at`. NaN if the header is cut short. */
+/**
+ * Reads the number in the header of the token at `at`: an integer's value, a container's number of entries, or a
+ * payload's length. NaN if the header is cut short.
+ */
 export function argumentAt(bytes: Uint8Array, at: number): number {
   const tag = bytes[at]!
   const width = argumentBytes[tag]!

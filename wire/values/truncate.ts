@@ -8,7 +8,7 @@ export function truncate(text: string, charsMax: number): string {
   if (text.length <= charsMax) return wellFormed(text)
   const note = `… (cut: ${text.length} characters in all)`
   const kept = text.slice(0, charsMax - note.length)
-  // The truncation may split a surrogate pair.
+  // The cut may have split a surrogate pair, so a high surrogate at the end is dropped.
   return `${wellFormed(kept.replace(/[\ud800-\udbff]$/, ''))}${note}`
 }
 

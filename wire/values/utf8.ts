@@ -4,12 +4,12 @@
  */
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-/** Longer strings are decoded by TextDecoder. */
+/** ASCII strings of up to this many bytes are decoded by a loop, and longer ones by TextDecoder. */
 const SHORT_BYTES = 24
 /** The number of slots in the cache of recently read strings, and the longest string that is cached. */
 const CACHE_SLOTS = 2 ** 13
 const CACHED_BYTES_MAX = 64
-/** The cache. It holds only ASCII strings, so each character is one byte. */
+/** Recently read strings, by a hash of their bytes. It holds only ASCII strings, so each character is one byte. */
 const cache: string[] = new Array(CACHE_SLOTS).fill('')
 
 /** A reusable array for each length of a short string, since allocating one would cost more than the decoding. */
@@ -57,7 +57,7 @@ export function readFrequentText(bytes: Uint8Array, start: number, end: number):
   return text
 }
 
-/** Throws TypeError if the bytes are not UTF-8. */
+/** Validates a range of bytes, and throws TypeError if they are not UTF-8. ASCII is accepted without decoding. */
 export function checkText(bytes: Uint8Array, start: number, end: number): void {
   if (!isAscii(bytes, start, end)) decoder.decode(bytes.subarray(start, end))
 }

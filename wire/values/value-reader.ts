@@ -39,10 +39,13 @@ let at = 0
 let elementsLeft = 0
 /** Whether another library has written the input. */
 let isForeign = false
-/** Whether the input is a frame. */
+/** Whether the input is a frame and not a message body. A frame may have no extensions but undefined and dates. */
 let isPlain = false
 
-/** Throws if the bytes from `start` on are not exactly one value. Byte arrays in the result are views of the input. */
+/**
+ * Decodes one MessagePack value. Throws if the bytes from `start` on are not exactly one value. Byte arrays in the
+ * result are views of the input.
+ */
 export function readValue(input: Uint8Array, start = 0): unknown {
   bytes = input
   at = start
@@ -57,7 +60,7 @@ export function readValue(input: Uint8Array, start = 0): unknown {
   }
 }
 
-/** Like `readValue`, for other libraries (foreign-values.ts). A string that is not UTF-8 is returned as bytes. */
+/** Decodes MessagePack that another library has written (foreign-values.ts). A string that is not UTF-8 stays bytes. */
 export function readForeignValue(input: Uint8Array): unknown {
   isForeign = true
   try {
@@ -68,8 +71,8 @@ export function readForeignValue(input: Uint8Array): unknown {
 }
 
 /**
- * Like `readValue`, for frames, which have only the extension types that msgpackr writes for `undefined` and dates.
- * Nodes read untrusted frames, and a megabyte of other extensions, such as errors, would take seconds.
+ * Decodes the MessagePack of a frame, and throws on any extension type but those for `undefined` and dates. Nodes read
+ * untrusted frames, and a megabyte of other extensions, such as errors, would take seconds to decode.
  */
 export function readPlainValue(input: Uint8Array, start = 0): unknown {
   isPlain = true
@@ -183,7 +186,7 @@ function words(): DataView {
   return scratch
 }
 
-/** Returns a number if a number can hold the value exactly, however the value was written. */
+/** Converts a decoded 64-bit integer to a number if it is a safe integer. Larger ones stay BigInts. */
 function numberOr(value: bigint): number | bigint {
   return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER ? Number(value) : value
 }
@@ -282,7 +285,8 @@ function longString(first: number, length: number): string | Uint8Array {
 
 /**
  * Decodes UTF-8 in which lone surrogates are characters of three bytes. Everything else that is not UTF-8 becomes
- * U+FFFD. In foreign input such a string stays bytes: older libraries write all bytes as strings.
+ * U+FFFD. In input from other libraries an invalid string is returned as bytes, since older libraries write binary data
+ * as strings.
  */
 function characters(first: number, length: number): string | Uint8Array {
   const end = first + length
@@ -342,7 +346,7 @@ function extension(length: number): unknown {
   }
 }
 
-/** Reads the array that follows an extension. */
+/** Reads the array with the content of an Error, Map, Set or RegExp, which follows its extension token. */
 function list(what: string): unknown[] {
   const value = read()
   if (!Array.isArray(value)) throw new RangeError(`${what} must be followed by an array`)

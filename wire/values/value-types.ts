@@ -4,20 +4,23 @@
  * them.
  */
 export const Extension = {
-  /** One byte follows: 0 stands for undefined, 1 for a hole in a sparse array. */
+  /** `undefined`. Its one byte of data is 0, or 1 for a hole in a sparse array. */
   undefined: 0x00,
   /** An integer that a number cannot hold exactly, in big-endian two's complement. */
   bigint: 0x42,
   /**
-   * One unused byte, then an array: name, message, cause. If there are any, the other fields follow, and the errors of
-   * an AggregateError.
+   * An Error. After one unused byte comes an array with its name, message and cause. If the error has further fields or
+   * is an AggregateError, the array continues with those fields, and then with the aggregated errors.
    */
   error: 0x65,
-  /** Four bytes, then the content of a Map: see `MapForm`. Clients of the first release read only the content. */
+  /**
+   * A Map. Four bytes, the last of which is a `MapForm`, are followed by its entries. Clients of the first release read
+   * only the entries.
+   */
   map: 0x69,
   /** One unused byte, then an array with the elements of the Set. */
   set: 0x73,
-  /** One byte that names the type (`binaryTypes`), then the bytes. */
+  /** A typed array, ArrayBuffer or DataView: one byte for its type (`binaryTypes`), then its bytes. */
   binary: 0x74,
   /** One unused byte, then an array: source and flags. */
   regExp: 0x78,
@@ -25,11 +28,11 @@ export const Extension = {
   date: 0xff,
 } as const
 
-/** The last of the four bytes in front of a Map's content. */
+/** How the entries of a Map are encoded. This is the last of the four bytes of the Map's extension. */
 export const MapForm = {
   /** A MessagePack map, which clients of the first release read as an object. */
   map: 0,
-  /** An array of pairs. It is used if some key is an object, which those clients cannot read from a map. */
+  /** An array of pairs, used if some key is an object. Clients of the first release cannot read such a key in a map. */
   pairs: 1,
 } as const
 

@@ -11,7 +11,7 @@ import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
 /** The deepest nesting of a value. Deeper ones could overflow the stack of the clients that read them. */
 export const DEPTH_MAX = 1000
-/** The maximum number of steps of a path that an error shows. */
+/** An error shows at most this many field names and indexes of the path to an invalid value. */
 const SHOWN_STEPS = 12
 
 /**
@@ -35,14 +35,16 @@ export class EncodedValue {
 
 export class ValueWriter {
   readonly #tokens = new TokenWriter()
-  /** The first `#depth` elements are the steps to the value that is being written. */
+  /**
+   * The field names and indexes that lead to the value being written, for errors. Only the first `#depth` are valid.
+   */
   readonly #path: Step[] = []
   #depth = 0
 
   /**
-   * The result begins with `reserved` bytes, whose content is undefined. It may share its buffer with other
-   * results. `name` is the root of the paths in errors. Throws MeshError Validation, and PayloadTooLarge as soon as
-   * there are more than `bytesMax` bytes.
+   * Encodes a value as MessagePack. The result begins with `reserved` bytes, whose content is undefined. It may share
+   * its buffer with other results. `name` is the root of the paths in errors. Throws MeshError Validation, and
+   * PayloadTooLarge as soon as there are more than `bytesMax` bytes.
    */
   write(value: unknown, name: string, reserved: number, bytesMax: number): Uint8Array {
     this.#depth = 0
@@ -183,7 +185,8 @@ export class ValueWriter {
     const errors = error instanceof AggregateError ? error.errors : undefined
     if (errors !== undefined) known.push('errors')
     const names = Object.keys(error).filter((name) => !known.includes(name))
-    // Clients of the first release read three elements. They would mistake an AggregateError's message for its errors.
+    // An AggregateError is written with the name `Error`. Clients of the first release read only name, message and
+    // cause, and would otherwise mistake the message for the list of errors.
     const name = errors !== undefined && error.name === 'AggregateError' ? 'Error' : error.name
     const parts: [Step, unknown][] = [
       ['name', name],
@@ -205,7 +208,7 @@ export class ValueWriter {
     this.#depth--
   }
 
-  /** A value that a number can hold exactly arrives as a number. */
+  /** Writes a BigInt. A safe integer is written as a 64-bit integer, which the reader returns as a number. */
   #bigint(value: bigint): void {
     if (value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER) return this.#tokens.int64(value)
     const bytes = bytesOfBigint(value)
@@ -236,7 +239,9 @@ export class ValueWriter {
     this.#tokens.extension(Extension.binary, code, bytes)
   }
 
-  /** Goes one level deeper. Returns the position in the path for the next step. */
+  /**
+   * Enters a nested value, and throws at the nesting limit. Returns the index in `#path` for the nested value's name.
+   */
   #descend(): number {
     if (this.#depth === DEPTH_MAX)
       throw new InvalidValue(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)
@@ -293,7 +298,7 @@ function bytesOfBigint(value: bigint): Uint8Array {
   const isNegative = value < 0n
   let digits = (isNegative ? ~value : value).toString(16)
   if (digits.length % 2 === 1) digits = `0${digits}`
-  // The highest bit is the sign.
+  // If the highest bit is set, a leading byte is added, because that bit would be read as the sign.
   if (digits.charCodeAt(0) >= 0x38) digits = `00${digits}`
   const bytes = new Uint8Array(digits.length / 2)
   for (let i = 0; i < bytes.length; i++) {
