@@ -28,7 +28,7 @@ type OrUndefined<Options> = { [Name in keyof Options]: Options[Name] | undefined
 
 /** A node that runs in this process. */
 export interface MeshNode {
-  /** The option `id`. */
+  /** The name of this node in its cluster, as given in the option `id`. */
   readonly id: string
   /** The URL for clients on this machine: `ws://host:port`, or `wss://host:port` with TLS. */
   readonly url: string
@@ -36,7 +36,7 @@ export interface MeshNode {
   readonly port: number
   /** The bound port of each protocol adapter that the options enable, by the name of its option. */
   readonly adapterPorts: { readonly [Name in keyof typeof adapters]?: number }
-  /** The same as `adapterPorts.amqp`. */
+  /** The bound port of the AMQP adapter, if it is enabled. The same as `adapterPorts.amqp`. */
   readonly amqpPort: number | undefined
   /**
    * Resolves when the node serves clients: it knows a leader and has caught up with it. Rejects if the node fails or
@@ -49,8 +49,8 @@ export interface MeshNode {
    */
   connect(options?: Omit<ConnectOptions, 'servers'>): Promise<Client>
   /**
-   * Returns the node's status, as `/status` does. `stateHash` adds the hash, which blocks the node while it reads
-   * the whole replicated state. `GET /status` computes the hash without blocking.
+   * Returns the node's status, as `/status` does. `stateHash` adds a hash of the replicated state, for comparing nodes.
+   * Computing it blocks the node while it reads the whole state; `GET /status` computes it without blocking.
    */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   /**

@@ -105,7 +105,7 @@ async function run(args: readonly string[]): Promise<number> {
     return Number(process.exitCode ?? 0)
   } catch (error) {
     if (error instanceof Interruption) return error.endProcess()
-    // `runProgram` reports a failure of standard output, as it does for writes that no command awaits.
+    // A failed write to standard output is not reported here, since `runProgram` reports all such failures.
     if (error instanceof OutputError) return 0
     if (!(error instanceof CommanderError)) return fail(error)
     // Commander throws for help and version too. Help with a nonzero exit code means that a command is missing.
@@ -139,6 +139,6 @@ export async function runProgram(args: readonly string[]): Promise<void> {
   // Commander does not wait until its help is written.
   await new Promise((resolve) => setImmediate(resolve))
   const failure = outputFailure()
-  // A pipe that its reader has closed is a normal end.
+  // If the reader of standard output has closed the pipe, as `head` does, the command has not failed.
   if (failure !== undefined && !failure.isEnd && process.exitCode === 0) process.exitCode = fail(failure)
 }

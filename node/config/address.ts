@@ -7,9 +7,9 @@
 import { BlockList, isIP } from 'node:net'
 
 export interface HostPort {
-  /** Without the brackets of an IPv6 address. */
+  /** The host name or IP address. An IPv6 address has no brackets. */
   readonly host: string
-  /** 0: any free port. */
+  /** The TCP port. 0 lets the system choose a free port. */
   readonly port: number
 }
 
@@ -52,7 +52,8 @@ export function isLoopbackHost(host: string): boolean {
   const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
   const version = isIP(bare)
   if (version === 0) return bare.toLowerCase() === 'localhost'
-  // IPv4 is checked by its prefix, because the address list takes microseconds and adapters check each request.
+  // An IPv4 address is checked by its prefix, because `BlockList.check` takes microseconds, and adapters call this
+  // function for each request.
   return version === 4 ? bare.startsWith('127.') : loopback.check(bare, 'ipv6')
 }
 

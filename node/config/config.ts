@@ -194,7 +194,9 @@ export interface BaseNodeOptions {
 
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>
 
-/** The validated option of an adapter. It also has the adapter's own fields. */
+/**
+ * The validated configuration of one protocol adapter. Besides `listen`, it has the fields that the adapter defines.
+ */
 interface AdapterConfig {
   readonly listen: HostPort
 }
@@ -214,8 +216,8 @@ export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'l
 const MIB = 1024 * 1024
 
 /**
- * The smallest allowed buffer limit. A smaller buffer would pause after almost every frame. A buffer that is not full
- * accepts one frame of any size.
+ * The smallest allowed value of the options that limit buffers, such as `clientBufferBytesMax`. A smaller buffer would
+ * cause backpressure after almost every frame. A buffer that is not full accepts one frame of any size.
  */
 const BUFFER_BYTES_MIN = limits.smallFrameBytesMax
 /**
@@ -228,12 +230,16 @@ const SEGMENT_BYTES_MIN = 2 * MIB
  */
 const SEGMENT_BYTES_MAX = 1024 * MIB
 
-/** Disk space for the store's own log, for its tables during compaction, and for its permanent values. */
+/**
+ * The part of the disk reserve for the node's key-value store: for the store's own log, for its tables during
+ * compaction, and for its permanent values.
+ */
 const STORE_BYTES = 8 * MIB
 
 /**
- * The bytes that a node still writes while it rejects publishes. The log grows by two segments, which are preallocated
- * with zeros. The store rewrites its tables and the checkpoint, which exists twice until the old one is deleted.
+ * Returns the smallest safe disk reserve, which is the bytes that a node still writes while it rejects publishes. The
+ * log grows by two segments, which are preallocated with zeros. The node's key-value store rewrites its tables and the
+ * checkpoint, which exists twice until the old one is deleted.
  */
 export function diskReserveBytesMin(segmentBytes: number, checkpointBytes = 0): number {
   return 2 * segmentBytes + STORE_BYTES + 2 * checkpointBytes
@@ -265,7 +271,10 @@ const token = z
   .min(1)
   .max(1024)
   .regex(/^[\x21-\x7e]+$/, 'must be printable ASCII without spaces')
-/** Whoever has one access key, or only its id, can test guesses of this value offline. So it must be long. */
+/**
+ * The schema of the option `accessKeySecret`. The value must be long, because anyone who has one access key, or only
+ * its id, can test guesses of it offline.
+ */
 const accessKeySecret = z.string().trim().min(32, 'must have at least 32 characters, which should be random').max(1024)
 const hourMs = 3_600_000
 
@@ -349,7 +358,9 @@ const schema = z.strictObject({
   machineVersionMax: z.int().min(FIRST_MACHINE_VERSION).default(MACHINE_VERSION),
 })
 
-/** Fills in the defaults. Throws MeshError `Validation`, which names every invalid field. */
+/**
+ * Validates a node's options and fills in the defaults. Throws MeshError `Validation`, which names the invalid fields.
+ */
 export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = {}): NodeConfig {
   const adapterSchemas = Object.entries(knownAdapters).map(([name, { options }]) => [name, adapterSchema(options)])
   const parsed = schema.extend(Object.fromEntries(adapterSchemas)).safeParse(input)
@@ -428,7 +439,7 @@ export function unknownOptions(input: object, adapters: KnownAdapters): string[]
   return Object.keys(input).flatMap((name) => (known.includes(name) ? [] : describeUnknownOption(name, known)))
 }
 
-/** The URL without a trailing slash, so that two spellings of it compare equal. */
+/** Validates a member's URL, and returns it without a trailing slash, so that two spellings of it compare equal. */
 function memberUrl(text: string, context: z.core.$RefinementCtx<string>): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   const plain = url !== undefined && ['ws:', 'wss:'].includes(url.protocol) && `${url.origin}/` === url.href
@@ -460,7 +471,7 @@ function timingProblem(options: {
   electionTimeoutMs: number
 }): string | undefined {
   if (options.tickMs > options.heartbeatMs) return 'tickMs: must not be above heartbeatMs'
-  // One late heartbeat must not cost a leader its leadership.
+  // The election timeout must cover two heartbeats, so that one late heartbeat does not start an election.
   if (options.electionTimeoutMs < 2 * options.heartbeatMs) {
     return 'electionTimeoutMs: must be at least twice heartbeatMs'
   }

@@ -5,7 +5,10 @@ import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
 import type { BaseNodeOptions, NodeConfig } from './config.ts'
 
-/** `bound` is the address to which `listen` resolved. `bootstrapped`: the data directory belongs to a cluster. */
+/**
+ * Logs the address `bound` on which the node listens, and warns about probable mistakes in its options. `founded` is
+ * true if the data directory already belongs to a cluster.
+ */
 export function logStart(
   options: BaseNodeOptions,
   config: NodeConfig,
@@ -67,7 +70,7 @@ function isInside(directory: string, point: string): boolean {
   return directory === point || directory.startsWith(point.endsWith('/') ? point : `${point}/`)
 }
 
-/** Returns no lines when there is no such file. */
+/** Returns the lines of the file, or none if it cannot be read. */
 function readLines(file: string): string[] {
   try {
     return readFileSync(file, 'utf8').split('\n')

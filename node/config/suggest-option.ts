@@ -1,6 +1,6 @@
 /** Suggests the intended option for an unknown name: a CLI flag's name, another spelling, or a typo. */
 
-/** Names that the command line and other products have for an option. */
+/** Maps names that users may write for a node option, from CLI flags or other products, to the option's real name. */
 const otherNames: Readonly<Record<string, string>> = {
   name: 'id',
   nodeid: 'id',
@@ -25,7 +25,7 @@ export function describeUnknownOption(given: string, known: readonly string[]): 
 function findMeant(given: string, known: readonly string[]): string | undefined {
   const plain = plainName(given)
   if (Object.hasOwn(otherNames, plain)) return otherNames[plain]
-  // Short names allow only one edit, or they would match unrelated options.
+  // A name under five characters may be only one edit away from a suggested option, or unrelated ones would match.
   const most = plain.length < 5 ? 1 : 2
   const ranked = known
     .map((name) => ({ name, distance: distance(plain, plainName(name)) }))

@@ -66,7 +66,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly report: StatusReporter
   readonly #options: NodeCoreOptions
   /**
-   * The node id and the boot id of this start. The replica may raise the boot id until the cluster has registered it.
+   * This node's id, and the id of its current boot. Until the log has registered the boot, the replica may raise
+   * `bootId` above that of an earlier boot that the cluster knows.
    */
   readonly #boot: { readonly node: string; bootId: number }
   /** The ids of the other members in the configuration. */
@@ -387,7 +388,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     if (this.#failure !== undefined) return
     const failure = error instanceof Error ? error : new Error(String(error))
     this.#options.config.logger.error('the node stops itself', { error: failure })
-    // Errors are expected while the node stops, for example from reading a closed log.
+    // An error during shutdown is only logged, since some are expected, for example from reading a closed log.
     if (this.#stopped !== undefined) return
     this.#failure = failure
     this.readiness.close(failure)

@@ -1,11 +1,11 @@
 /**
- * Handles the case that this node may have lost data that it had acknowledged. The node durably marks itself as in
- * doubt before it sends anything again. It clears the mark when the cluster has verified that nothing depends on the
- * lost data (raft/roles/doubt.ts).
+ * Handles the case that this node may have lost data that it had acknowledged. Before it sends anything again, the node
+ * durably marks itself as *in doubt*, so that Raft does not rely on its log. It clears the mark when the cluster has
+ * verified that nothing depends on the lost data (raft/roles/doubt.ts).
  *
  * This file detects a stale copy of a data directory by its boot ids: a peer's log records a start of this node that
- * the directory has no record of. That check works with any peer. The check of acknowledged entries needs a leader that
- * still tracks them (raft/roles/follower.ts).
+ * the directory has no record of. That check works with any peer. A second check, in raft/roles/follower.ts, notices
+ * that acknowledged entries are missing, but needs a leader that still tracks them.
  */
 import type { RaftDriver } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -61,7 +61,8 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
     const { replica, storage } = this.#options
     const { bootId: ownBoot, previousBootId } = storage
     const isForgotten = previousBootId > 0 && previousBootId < bootId && bootId < ownBoot
-    // Report the loss only once, because one report covers all the data that the directory lost before this start.
+    // Several peers may reveal that the data directory is a stale copy. Report that only once, because one report
+    // covers all the data that the directory lost before this boot.
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
     const [known, last] = [bootId, previousBootId].map((boot) => new Date(boot).toISOString())

@@ -11,7 +11,7 @@ import type { CertificateReport } from './status-report.ts'
 export interface NodeCoreOptions {
   readonly config: NodeConfig
   readonly storage: NodeStorage
-  /** The state in the storage's checkpoint (`readCheckpoint`), if there is one. */
+  /** The replicated state that `readCheckpoint` restored from disk at startup. Undefined if there is no checkpoint. */
   readonly recovered: RecoveredState | undefined
   /** The links to the other nodes. The mesh must not be started yet; the core starts it. */
   readonly mesh: Mesh
@@ -36,7 +36,7 @@ export interface NodeCoreOptions {
   readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
-  /** Records the durations of publishes and deliveries. Default: not recorded. */
+  /** Records the latencies from publish to confirm, and from delivery to acknowledgement. Default: not recorded. */
   readonly durations?: DurationObserver
   /** Called at most once, after a fatal error. The caller must stop the node. */
   readonly onFailed: (failure: Error) => void

@@ -17,7 +17,7 @@ export interface ReadinessOptions {
 export class Readiness implements ReplicaObserver {
   readonly #options: ReadinessOptions
   readonly #waiters: (() => void)[] = []
-  /** The reason why the node has stopped serving for good. */
+  /** The error with which `ready` rejects. Set once the node has failed or begun to stop. */
   #stopReason: Error | undefined
   #cancelLeaderless: (() => void) | undefined
   #hasServed = false
@@ -82,8 +82,8 @@ export class Readiness implements ReplicaObserver {
     if (this.#stopReason === undefined) {
       return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
     }
-    // A stopping node without a leader, as when the whole cluster stops, cannot move its clients, so its drain ends
-    // early.
+    // The node is stopping. Without a leader, as when the whole cluster stops, its clients cannot move to other nodes.
+    // So it stops waiting for them after two election timeouts.
     return clock.setTimer(2 * config.electionTimeoutMs, () => gateway.endDrain())
   }
 

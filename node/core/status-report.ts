@@ -116,8 +116,8 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   /**
-   * Problems that do not affect readiness. Sending clients away would not help: other nodes would have the same
-   * problem, or no node would be left.
+   * Returns warnings about problems that leave the node ready, such as a nearly full disk. They do not fail the
+   * readiness probe, because other nodes would have the same problem, or no node would be left for the clients.
    */
   #warnings(): string[] {
     const { checkpointing, replica, space } = this.#options
@@ -227,7 +227,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     return reason === undefined ? [...warnings] : [reason, ...warnings]
   }
 
-  /** Members for which this node has no address. */
+  /** Returns the ids of the cluster's members that are missing from this node's option `cluster`. */
   #unaddressed(): string[] {
     const { config, replica } = this.#options
     return unaddressed(replica.membership, Object.keys(config.cluster))
@@ -237,8 +237,8 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { boot, config, replica, mesh } = this.#options
     const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
     const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
-    // A member that restarts with a new data directory is listed twice for a while. The peer link identifies the
-    // incarnation that is running.
+    // A member that restarts with a new data directory appears twice among Raft's peers for a while. Report the
+    // incarnation that is running, which the link to that peer identifies.
     const peer = peers.find((each) => each.id === id && each.incarnation === mesh.identities(id)[0]?.incarnation)
     const { voters, learners } = replica.membership ?? {}
     return {
@@ -349,7 +349,10 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   }
 }
 
-/** The number of committed offsets whose consumer lag is computed in one step, which takes about a millisecond. */
+/**
+ * The metrics of Kafka and Redis consumer groups are computed in steps, between which other work can run. A step
+ * computes the lag for this many committed offsets, which takes about a millisecond.
+ */
 const STEP_OFFSETS = 1_000
 
 function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['consumerGroups'] {

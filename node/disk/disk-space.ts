@@ -16,9 +16,12 @@ import type { Logger } from '../logging/logger.ts'
 const HYSTERESIS = 0.25
 
 const POLL_MS = 1_000
-/** Poll interval while the free space is near the reserve, because other processes may write to the disk too. */
+/**
+ * The interval between polls of the disk's free space while that space is near the reserve. It is shorter than usual,
+ * because other processes may write to the disk too.
+ */
 const NEAR_POLL_MS = 100
-/** The free space is near the reserve when it is less than this many times the reserve. */
+/** The disk is polled more often (`NEAR_POLL_MS`) while its free space is less than this many times the reserve. */
 const NEAR = 4
 
 /**
@@ -28,13 +31,13 @@ const NEAR = 4
  */
 const COST_MAX = 8
 /**
- * The disk space that one byte of a large message may consume, because such a message may need a segment file of its
- * own in addition to the next regular one.
+ * The bytes of disk space that are assumed for each byte of a message that is about to be logged. It is more than 1
+ * because a large message may need a log segment of its own in addition to the next regular one.
  */
 const LARGE_COST = 2
 /**
- * The disk is polled early when this fraction of the space above the reserve may be used, so that the result arrives
- * before it is needed.
+ * The free space is polled early once the estimated writes since the last poll exceed this fraction of the space above
+ * the reserve. So a fresh reading arrives before the estimate makes the disk count as full.
  */
 const POLL_SHARE = 1 / 8
 
@@ -55,7 +58,7 @@ export interface DiskSpaceOptions {
 export class DiskSpace {
   readonly #options: DiskSpaceOptions
   #freeBytes: number | undefined
-  /** Bytes that had been written when the last poll began. */
+  /** The node's total of written bytes (`writtenBytes`) when the last completed poll of the free space began. */
   #writtenBefore = 0
   #isFull = false
   #isPolling = false
@@ -66,7 +69,7 @@ export class DiskSpace {
     this.#options = options
   }
 
-  /** Whether less than the reserve is free, or may be by now. */
+  /** Whether the disk's free space is below the reserve, or may be after the writes since the last poll. */
   get isFull(): boolean {
     return this.isFullFor(0)
   }
@@ -118,7 +121,7 @@ export class DiskSpace {
     this.#isPolling = true
     this.#cancelPoll?.()
     const written = this.#options.writtenBytes()
-    // If the system does not report free space, nothing changes: writes will fail when the disk is full.
+    // Ignore a failed poll, as on a system that does not report free space. Writes then fail when the disk is full.
     const unknown = () => undefined
     this.#options
       .freeBytes()

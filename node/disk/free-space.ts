@@ -74,8 +74,9 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Whether stream segments may grow by `bytes` and still leave the disk space that the node needs to run. Half of that
-   * space is enough if all waiting seals (`allBytes`) fit, since the next checkpoint then frees log.
+   * Whether stream segments may grow by `bytes` and still leave the disk space that the node needs to run. Leaving half
+   * of that space is enough if all waiting seals together (`allBytes`) fit, since the next checkpoint can then delete
+   * the log entries that they have copied.
    */
   async fitsInSegments(bytes: number, allBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     if (this.#options.config.diskReserveBytes === 0) return true
@@ -86,7 +87,7 @@ export class FreeSpace implements SpaceInbox {
     return diskReserveBytesMin(this.#options.config.segmentBytes, this.#options.checkpointBytes())
   }
 
-  /** Handles the disk reports of other nodes. */
+  /** Handles the messages in which another node reports whether its disk is nearly full. */
   onNotes(from: string, notes: readonly PeerNote[]): void {
     for (const note of notes) if (note.type === 'disk') this.peers.onReport(from, note.isFull)
   }

@@ -10,7 +10,7 @@
  */
 import { type Clock, type Electorate, type NodeId, reachedByQuorum } from '../../raft/index.ts'
 
-/** How long a report is valid, milliseconds: three disk polls. */
+/** How long a peer's report of a nearly full disk is valid unless it is repeated, in milliseconds: three disk polls. */
 const REPORT_TTL_MS = 3_000
 
 export interface PeerSpaceOptions {
@@ -28,7 +28,7 @@ export class PeerSpace {
     this.#options = options
   }
 
-  /** Records a node's disk report. */
+  /** Records whether a peer's disk is nearly full. A report of a full disk expires unless the peer repeats it. */
   onReport(node: NodeId, isFull: boolean): void {
     this.#full.get(node)?.()
     this.#full.delete(node)
@@ -37,7 +37,10 @@ export class PeerSpace {
     this.#full.set(node, cancel)
   }
 
-  /** Whether the voters with free space are not a majority. Called for each publish; usually there are no reports. */
+  /**
+   * Whether so many voters report a nearly full disk that the others are not a majority. Called for each publish, and
+   * cheap while no disk is full.
+   */
   get isShort(): boolean {
     if (this.#full.size === 0) return false
     const electorate = this.#options.electorate()

@@ -13,7 +13,7 @@ import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 
 const POLL_MS = 1_000
-/** A write is stalled if it was pending at this many consecutive polls. */
+/** A log write counts as stalled if it is still pending this many polls (one a second) after a poll first saw it. */
 const POLLS_MAX = 5
 
 export interface StallDetectorOptions {
@@ -21,7 +21,7 @@ export interface StallDetectorOptions {
   readonly logger: Logger
   /** Returns a number that identifies the log write in progress, or undefined if there is none. */
   readonly pending: () => number | undefined
-  /** Called when a stall is detected, and after every further POLLS_MAX polls while it lasts. */
+  /** Called when a log write is found to be stalled, and again after every `POLLS_MAX` polls while it stays so. */
   readonly onStall: () => void
 }
 

@@ -25,7 +25,10 @@ import { truncate } from '../../wire/values/truncate.ts'
 
 /** The maximum length of a query's name, in characters. The names of all existing queries are shorter. */
 const WHAT_CHARS_MAX = 64
-/** The maximum length of a request's token, in characters. All tokens that nodes generate are shorter. */
+/**
+ * The maximum length of the token with which a reply names the request that it answers, in characters. All tokens that
+ * nodes generate are shorter.
+ */
 const TOKEN_CHARS_MAX = 256
 /** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096
@@ -58,7 +61,8 @@ export function readQuery(frame: Uint8Array): Query {
       throw new MeshError('Protocol', `the query's ${field} is not a string`)
     }
   }
-  // An unknown query gets an error code and does not close the socket, since a later protocol may add queries.
+  // The query's name (`what`) is not validated here. An unknown query is answered with an error and does not close the
+  // socket, since a later protocol version may add queries.
   return {
     id,
     what: what as Query['what'],
@@ -83,7 +87,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(withBodies === true && { withBodies }),
     ...(fields.unread === true && { unread: true }),
     ...(fields.isRepeated === true && { isRepeated: true }),
-    // The query checks the fields of the rule, and answers with Validation.
+    // The fields of a schedule's `rule` are checked by the query `nextRuns`, which answers with a Validation error.
     ...(typeof rule === 'object' && rule !== null && { rule }),
     ...(typeof timeMs === 'number' && { timeMs }),
     ...(typeof fields.key === 'string' && { key: fields.key }),
@@ -160,7 +164,7 @@ export function readLeave(frame: Uint8Array): Leave {
 export function readRequests(frame: Uint8Array): RequestItem[] {
   const rows = readRows(frame)
   for (const row of rows) {
-    // A client in another language may write its largest integer for a request without a timeout.
+    // A client in another language may send its largest integer to mean no timeout. That is decoded as a bigint.
     if (typeof row[2] === 'bigint') row[2] = Number(row[2])
     const [request, topic, timeoutMs, message] = row
     const isRequest =
@@ -212,7 +216,7 @@ function readValue(frame: Uint8Array, decode = decodeSessionFrame): unknown {
   }
 }
 
-/** Whether the value is a valid id of a request or a query. The id is returned to the client unchanged. */
+/** Whether the value is a non-negative safe integer, as ids, counts and offsets in clients' frames must be. */
 function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }

@@ -44,7 +44,7 @@ import { LONG_POLLS_OPEN_MAX, QueryScheduler } from './query-scheduler.ts'
 import { SessionAudit } from './session-audit.ts'
 import { type Traffic, UnconfirmedFrames } from './traffic.ts'
 
-/** Size limit of all frames but publishes: a full request with its envelope. */
+/** The size limit of a client's frames other than publishes. It fits the largest request with its other fields. */
 const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
 
 /** A client is disconnected when its unread bytes exceed `bufferBytesMax` times this factor. */
@@ -82,7 +82,10 @@ export interface SessionOptions {
   readonly machineVersion: () => number
   /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
-  /** Whether the client accepts `removed` frames. Others learn of a removal when they settle the delivery. */
+  /**
+   * Whether the client understands `removed` frames, which say that an in-flight message was deleted from its queue. An
+   * older client learns that only when it settles the delivery.
+   */
   readonly acceptsRemoved?: boolean
 }
 
@@ -106,7 +109,10 @@ export class ClientSession {
   #onBroadcast: ((call: BroadcastCall) => void) | undefined
   #audit: SessionAudit | undefined
   #scheduled = false
-  /** The client has no other node to move to, and will be disconnected for a while. It accepts no more requests. */
+  /**
+   * True once the client has announced with a `leave` frame that it will be disconnected for a while, because it has no
+   * other node to move to. No further requests are sent to it as a responder.
+   */
   #isLeaving = false
 
   constructor(attachment: Attachment, user: User, lastSequence: number, socket: FrameSocket, options: SessionOptions) {
@@ -165,8 +171,8 @@ export class ClientSession {
         return this.#options.queries.answer(this, readQuery(frame))
       case FrameKind.leave:
         this.#isLeaving ||= readLeave(frame).ends
-        // The answer `parted` confirms that the client's earlier frames are processed, which they are by now. Batched
-        // requests are sent before it, since the client still has to answer them.
+        // Answer `leave` with `parted`, which tells the client that all its earlier frames are processed. Requests that
+        // are batched for the client are sent first, since it must still answer them before it disconnects.
         this.#flush()
         return this.send(partedFrame)
       case FrameKind.heartbeat:
@@ -201,7 +207,7 @@ export class ClientSession {
     const count = frame[0] === FrameKind.control ? 1 : logHeader.count(view, 0)
     if (count < 1 || count > publishHeader.countMax(view, 0))
       throw new MeshError('Protocol', 'the frame has no messages, or too many')
-    // A frame after a gap is never applied, so the router would resend it forever.
+    // Reject a frame that skips sequence numbers. It could never be applied, so the router would resend it forever.
     if (sequence > this.#lastSequence + 1) throw new MeshError('Protocol', 'the frame skips a sequence')
     const needsOldForm = isExtended && !rulesOf(this.#options.machineVersion()).hasExtendedFrames
     const forwarded = needsOldForm ? toVersion5(frame) : frame
@@ -300,7 +306,8 @@ export class ClientSession {
    * and accumulate in the socket, so a client that never reads is disconnected.
    */
   send(frame: Uint8Array): void {
-    // The limit allows for one delivery that is larger than the whole buffer, since the client may still be reading it.
+    // The limit on unread bytes includes the largest deliver frame so far. That frame may be larger than the whole
+    // buffer, and the client may still be reading it.
     const bytesMax = UNSENT_FACTOR_MAX * this.#options.bufferBytesMax + this.#pump.largestFrameBytes
     if (this.socket.open && this.socket.bufferedBytes > bytesMax) {
       this.socket.fail(new MeshError('Overloaded', `the client left more than ${bytesMax} bytes unread`))
@@ -334,7 +341,8 @@ export class ClientSession {
       try {
         this.#flush()
       } catch (error) {
-        // No caller would catch this. A frame that cannot be sent to one client must not end the process.
+        // An error in this deferred flush has no caller to catch it, and would end the process. Close only this
+        // client's socket instead, unless an invariant is violated.
         if (isInvariantError(error)) throw error
         this.socket.fail(error)
       }

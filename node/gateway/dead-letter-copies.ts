@@ -15,7 +15,10 @@ import {
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
 import { deadLetterInfo, withDeadLetterRecords } from './dead-letter-info.ts'
 
-/** How long to wait for a log entry that is fetched from a peer. Other streams and groups are blocked meanwhile. */
+/**
+ * How long the leader waits for the log entry of a dead letter that it copies into a stream, if a peer must send the
+ * entry. The wait is short, because the backfills of other streams and groups are blocked meanwhile.
+ */
 const ENTRY_WAIT_MS = 1_000
 
 type Letter = CopyPlan['letters'][number]
@@ -23,7 +26,10 @@ type Letter = CopyPlan['letters'][number]
 export class DeadLetterCopies {
   readonly #clock: Clock
   readonly #bodies: () => BodyReader
-  /** The entries that are being read or fetched, so that repeated attempts do not wait for them again. */
+  /**
+   * The indexes of the log entries that are still being read or fetched. A further attempt to copy a dead letter from
+   * such an entry gives up at once, and does not wait again.
+   */
   readonly #entries = new Set<number>()
 
   constructor(clock: Clock, bodies: () => BodyReader) {
@@ -32,8 +38,8 @@ export class DeadLetterCopies {
   }
 
   /**
-   * Returns one frame for each dead letter of the plan, in order. Stops once the frames reach `bytesMax`, or at the
-   * first dead letter whose log entry cannot be read in time.
+   * Builds the backfill frames that copy the plan's dead letters into their stream, one for each, in order. Stops once
+   * the frames reach `bytesMax`, or at the first dead letter whose log entry cannot be read in time.
    */
   async framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> {
     const frames: Uint8Array[] = []

@@ -22,12 +22,15 @@ export function deadLetterInfo(
   }
 }
 
-/** The maximum number of bytes that the errors of these records add to a frame. */
+/** Returns an upper bound for the bytes that the handler errors of these dead-letter records add to a frame. */
 export function recordBytes(deaths: readonly HandlerError[]): number {
   return deaths.reduce((sum, death) => sum + errorBytesMax(death), 0)
 }
 
-/** The message as it arrived in its queue: a republished dead letter has a new topic. */
+/**
+ * Adds the dead-letter records to a delivery. If the dead letter was republished, the delivery also gets the topic and
+ * exchange to which it was last republished, in place of the original ones.
+ */
 export function withDeadLetterRecords(
   published: OutgoingDelivery,
   deaths: readonly DeadLetterRecord[],

@@ -44,7 +44,7 @@ interface Outbox {
   readonly effects: Deliver[]
   /** How many deliveries of the outbox's oldest `deliver` effect have been sent already. */
   sent: number
-  /** The errors of dead letters that are about to be sent, by their positions in the log. */
+  /** The handler errors for the dead-letter records of the next deliveries, by each error's location in the log. */
   readonly errors: Map<string, HandlerError | undefined>
   /**
    * The deliveries whose messages were removed from the queue. The client is told of a removal only after that delivery
@@ -76,7 +76,7 @@ export class DeliveryPump {
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
-  /** Outboxes that are not waiting for a body, in round-robin order. */
+  /** The consumers' outboxes that can send their next frame, in round-robin order. The others wait for a log read. */
   #ready: Outbox[] = []
   /** The indexes of log entries that held errors of dead letters, and that no node has any more. */
   readonly #lostErrors = new Set<number>()
@@ -90,7 +90,7 @@ export class DeliveryPump {
     socket.onDrain(() => this.#pump())
   }
 
-  /** Size of the largest frame that was sent. */
+  /** The size of the largest deliver frame that was sent to this client, in bytes. */
   get largestFrameBytes(): number {
     return this.#largestFrameBytes
   }
@@ -122,7 +122,7 @@ export class DeliveryPump {
     this.#ready = this.#ready.filter((each) => each !== outbox)
   }
 
-  /** Drops all unsent deliveries, since all in-flight deliveries will be pushed again. */
+  /** Drops all unsent deliveries. Called after a checkpoint is installed, when all in-flight ones are pushed again. */
   clear(): void {
     this.#outboxes.clear()
     this.#ready = []
@@ -183,12 +183,12 @@ export class DeliveryPump {
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)
     } else if (isTooLarge) {
-      // Such a frame would close the client's connection on every attempt. So the delivery is skipped, and the message
-      // is redelivered to another consumer or dead-lettered when its visibility timeout expires.
+      // The message exceeds this client's frame limit, and would close its connection on every attempt. So the delivery
+      // is skipped, and the message is redelivered or dead-lettered when its visibility timeout expires.
       logger.warn('a client of an older release cannot receive a large message', { consumer: effect.consumer })
       row++
     } else if (isCut) {
-      // Compaction has removed the message from its entry, so the delivery was settled or expired long ago.
+      // Skip this delivery. Compaction has removed the message from its log entry, so it was settled or expired.
       row++
     } else if (row < effect.indexes.length) {
       this.#await(outbox, effect, row)
@@ -200,13 +200,14 @@ export class DeliveryPump {
 
   #await(outbox: Outbox, effect: Deliver, row: number): void {
     const body = effect.indexes[row]!
-    // The body is fetched last. It may be so large that it evicts the entries with the errors from the cache.
+    // Fetch the log entries with the dead letter's handler errors first, and the entry with the body last. The body may
+    // be so large that it evicts the other entries from the cache.
     const deaths = effect.deaths?.[row] ?? []
     const index = this.#missingError(outbox, deaths) ?? body
     this.#bodies.fetch(index, (isHeld) => {
       if (!isHeld && index !== body) this.#lostErrors.add(index)
       if (this.#outboxes.get(effect.consumer) !== outbox) return
-      // The delivery was settled or expired long ago, while this client did not read. It is skipped.
+      // If the log no longer has the body, the delivery was settled or expired while this client did not read. Skip it.
       if (!isHeld && index === body) this.#passed(outbox, outbox.sent + 1)
       if (outbox.effects.length > 0) this.#ready.push(outbox)
       else this.#outboxes.delete(effect.consumer)

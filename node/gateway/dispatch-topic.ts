@@ -8,7 +8,10 @@ import type { Machine } from '../machine/index.ts'
 
 export type Bindings = Pick<Machine, 'queues'>
 
-/** Returns the delivery with its `dispatchTopic`, if it needs one. */
+/**
+ * Adds a `dispatchTopic` to the delivery if its topic matches no binding of the consumer's queue. The client picks the
+ * subscription by that topic: the one that the message had in this queue before, or else the queue's name.
+ */
 export function withDispatchTopic(
   { queues }: Bindings,
   consumer: number,

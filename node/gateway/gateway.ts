@@ -73,14 +73,20 @@ export class Gateway implements ClientEffects {
   readonly #sessions = new Map<number, ClientSession>()
   readonly #handshakes = new Map<number, Handshake>()
   #helloBytes = 0
-  /** Pending detach commands, by key. There is at most one for each attachment that the log records for this node. */
+  /**
+   * The attachments whose `detach` commands were submitted and are not applied yet, by the command's key in the router.
+   * There is at most one for each attachment that the log records for this node.
+   */
   readonly #detaching = new Map<string, Attachment>()
   /**
-   * The sessions that a newly installed checkpoint lists as attached to this node, but that have no socket here. A
-   * pending handshake with a nonce up to `upToNonce` may still claim one of them.
+   * The sessions that a newly installed checkpoint lists as attached to this node, but that have no socket here. They
+   * may belong to the handshakes that were pending at the install, whose nonces are at most `upToNonce`. So they are
+   * detached only when those handshakes have ended.
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
-  /** Set while the node drains its clients. */
+  /**
+   * Set while the stopping node waits for its clients to move away: the deadline, and the function that ends the wait.
+   */
   #draining: { readonly untilMs: number; readonly done: () => void } | undefined
   readonly #endHeartbeats: () => void
   #nonces = 0
@@ -158,7 +164,8 @@ export class Gateway implements ClientEffects {
       }
       const admit = (user: User) => this.#admit({ socket, user, hello: read(), bytes: frame.length })
       if (socket.accessKeyId !== undefined) return admit(access.userOfAccessKey(socket.accessKeyId))
-      // Most logins are synchronous, so that slow password checks do not change their order.
+      // Try a synchronous login first, so that clients are admitted in the order of their hellos. Only a slow password
+      // check is asynchronous.
       const user = access.authenticateSync(credentials)
       if (user !== undefined) return admit(user)
       if (credentials.password === undefined) throw access.rejectLogin(credentials, socket.address)
@@ -174,7 +181,7 @@ export class Gateway implements ClientEffects {
 
   #admit(handshake: Handshake): void {
     const { socket, bytes } = handshake
-    // The socket may have opened before the node began to drain.
+    // Check again that the gateway accepts clients, since the node may have begun to drain after the socket opened.
     if (this.#closed !== undefined) return fault(socket, this.#closed.code, this.#closed.message)
     if (this.#helloBytes + bytes > HELLO_BYTES_MAX) {
       return fault(socket, 'Overloaded', 'too many clients are waiting for their sessions')
@@ -263,8 +270,8 @@ export class Gateway implements ClientEffects {
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)
       case 'userChanged':
-        // The check is deferred, because it may disconnect the client that made the change. That client must first get
-        // the result of its command, which is the next effect.
+        // Recheck the clients' logins only in the next tick, because that may disconnect the client that changed the
+        // user. That client must first get the result of its command, which is the next effect.
         return nextTick(() => this.#checkLogins())
       case 'audited':
         if (this.#isOwn(effect.to)) this.#audit(effect)
@@ -286,7 +293,8 @@ export class Gateway implements ClientEffects {
       default: {
         const session = this.#sessions.get(effect.to.session)
         if (session?.attachment.epoch !== effect.to.epoch) return
-        // The machine can never decode this frame, so the frames after it can never be applied.
+        // The outcome `Protocol` means that the state machine cannot decode a frame of this client. The frames after it
+        // can never be applied, so the socket is closed.
         if (effect.type === 'outcome' && effect.outcome.code === 'Protocol') {
           fault(session.socket, 'Protocol', effect.outcome.message ?? 'the frame cannot be decoded')
         } else session.perform(effect)
@@ -360,13 +368,14 @@ export class Gateway implements ClientEffects {
     this.#handshakes.set(nonce, handshake)
     this.#helloBytes += handshake.bytes
     handshake.socket.onClose(() => {
-      // The command may still take effect. `#attached` then finds no pending handshake, and detaches the session.
+      // The socket has closed during the handshake, so stop resending the command that attaches its session. If the
+      // command still takes effect, `#attached` finds no pending handshake, and detaches the session.
       if (this.#takeHandshake(nonce) !== undefined) replica.router.done(`nonce ${nonce}`)
       this.#checkPending()
     })
     const { sessionLeaseMs, detachGraceMs } = config
-    // A session that cannot reconnect gets no lease. A lease would only prevent the client's next connection from
-    // declaring the same exclusive queues.
+    // A session that cannot reconnect, such as an adapter's, ends as soon as it is detached. A lease would keep it
+    // alive only to prevent the client's next connection from declaring the same exclusive queues.
     const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
     const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
     const { protocol = Protocol.sdk } = handshake.socket
@@ -423,7 +432,7 @@ export class Gateway implements ClientEffects {
         ...(ticket === undefined ? {} : { ticket }),
       }),
     )
-    // The user may have changed since the hello.
+    // Check the login again, since the user may have been changed or deleted between the hello and the attachment.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
     // If an installed checkpoint skipped the session's first `attached` effect, the deliveries since then had no socket
     // to go to. So they are sent now.
@@ -493,7 +502,8 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * After a handshake or a detach has ended: detaches unclaimed sessions, and completes the drain if nothing is left.
+   * Called when a handshake or a detach has ended. Detaches the sessions that an installed checkpoint left without a
+   * socket, once no pending handshake can own them. Also completes the drain if no client is left.
    */
   #checkPending(): void {
     const [oldestNonce = Number.POSITIVE_INFINITY] = this.#handshakes.keys()
@@ -512,9 +522,9 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * While the router is full, the gateway reads no socket, so no client can report which outcomes it has seen. Frames
-   * that wait for such a report would keep the router full forever. So the clients of those frames are disconnected.
-   * After reconnecting they resend the frames together with the report.
+   * While the router has too many unconfirmed bytes, the gateway reads no socket, so no client can report which
+   * outcomes it has seen. Frames that the state machine applies only after such a report would keep the router full
+   * forever. So this disconnects the clients of those frames, which then resend them together with the report.
    */
   #breakDeadlock(): void {
     const { router } = this.#options.replica
@@ -530,7 +540,7 @@ function detachKey({ session, epoch }: Attachment): string {
   return `detach ${session} ${epoch}`
 }
 
-/** Disconnects a client whose session no longer belongs to this socket, after flushing its pending frames. */
+/** Sends the session's batched frames, and then closes its socket with the error `Connection`. */
 function disconnect(session: ClientSession, message: string): void {
   session.flush()
   fault(session.socket, 'Connection', message)

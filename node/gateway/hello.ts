@@ -6,7 +6,10 @@ import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/
 import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
-/** The maximum number of ranges of held deliveries in one hello, over all consumers. */
+/**
+ * The most ranges of delivery numbers that a reconnecting client may list in its hello as still held by it, over all
+ * its consumers.
+ */
 const HELD_RANGES_MAX = 65_536
 
 const hello = z.object({
@@ -17,13 +20,13 @@ const hello = z.object({
   acceptsRemoved: z.boolean().optional(),
 })
 
-/** Everything in a hello but the credentials. */
+/** The validated fields of a client's first frame (the hello), without the credentials. */
 export type CheckedHello = Omit<Hello, keyof Credentials>
 
-/** A hello of which only the version was checked. */
+/** A client's first frame (the hello), of which only the protocol version is validated so far. */
 export interface UncheckedHello {
   readonly credentials: Credentials
-  /** Checks and returns the other fields of the hello. Throws MeshError Protocol. */
+  /** Validates and returns the fields of the hello other than the credentials. Throws MeshError Protocol. */
   readonly read: () => CheckedHello
 }
 
@@ -69,7 +72,10 @@ function decodeMap(frame: Uint8Array): Record<string, unknown> {
   return fields as Record<string, unknown>
 }
 
-/** Validates the list of held deliveries without a schema, because the list may be long. */
+/**
+ * Validates the deliveries that a reconnecting client says it still holds. It uses no zod schema, because the list may
+ * be long.
+ */
 function readHeld(value: unknown): HeldDeliveries[] {
   if (value === undefined) return []
   if (!Array.isArray(value) || value.length > limits.consumersPerSessionMax) throw heldProblem()

@@ -14,7 +14,7 @@ export const QUERIES_OPEN_MAX = 1_024
 export const LONG_POLLS_OPEN_MAX = 16_384
 /** The maximum number of queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16
-/** When the answers of an event-loop turn reach this many bytes, the other queries wait for the next one. */
+/** Once a session's answers in one event-loop turn total this many bytes, its other queries wait for the next turn. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget
 
 /** Answers a query, and returns the length of the answer in bytes. An error that it throws ends the process. */

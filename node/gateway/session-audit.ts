@@ -7,13 +7,16 @@ import { type AdapterCall, type AuditEntry, LineLimit } from '../logging/audit.t
 import type { Effect } from '../machine/index.ts'
 
 /**
- * The maximum number of lines per minute for rejections. One request to an adapter may name thousands of objects that
- * do not exist.
+ * The most audit lines per minute that one session writes for rejected calls. One request to an adapter may name
+ * thousands of objects that do not exist.
  */
 const REJECTION_LINES_MAX = 120
-/** The maximum number of lines per minute for the calls that clients repeat for each message or poll. */
+/** The most audit lines per minute that one session writes for calls that clients repeat for each message or poll. */
 const ROUTINE_LINES_MAX = 10
-/** The maximum number of routine calls that a session remembers in order to log each only once. */
+/**
+ * A session logs a call that its client repeats for each message or poll only once. It remembers at most this many such
+ * calls, and then forgets them all.
+ */
 const ROUTINE_CALLS_MAX = 256
 
 type Line = Omit<AuditEntry, 'by'>
@@ -24,7 +27,10 @@ export class SessionAudit {
   readonly #write: (line: Line) => void
   readonly #limits: Readonly<Record<'rejection' | 'frequent' | 'routine', LineLimit>>
   readonly #loggedRoutines = new Set<string>()
-  /** The calls that are under way, and whether the cluster has rejected one of their commands. */
+  /**
+   * The adapter's calls that are under way, each with whether the cluster has rejected one of its commands. Such a
+   * rejection is already in the audit log, so the call needs no line of its own.
+   */
   readonly #calls = new Map<AdapterCall, boolean>()
 
   constructor(address: string | undefined, now: () => number, write: (line: Line) => void) {
@@ -47,7 +53,7 @@ export class SessionAudit {
   }
 
   rejected({ from = this.#address, action, subject, isRoutine }: AdapterCall, result: string): void {
-    // The subject is truncated, since a client may send an invalid name of any length.
+    // Truncate the name in the audit line, since a client may send an invalid name of any length.
     const line = { from, action, subject: subject.slice(0, limits.nameBytesMax), result }
     this.#log(line, isRoutine ? 'routine' : 'rejection')
   }

@@ -10,9 +10,9 @@ import type { Effect } from '../machine/index.ts'
 
 /** Records latencies in seconds, one for each frame. */
 export interface DurationObserver {
-  /** From a publish frame's arrival to its confirmation by the cluster. */
+  /** Records the time from a publish frame's arrival at this node to its confirmation by the cluster. */
   published(seconds: number): void
-  /** From a delivery to its acknowledgement. */
+  /** Records the time from the delivery of a message to its acknowledgement by the consumer. */
   acknowledged(seconds: number): void
 }
 
@@ -28,7 +28,9 @@ export class Traffic {
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
-  /** Results of jobs while this node ran, in the whole cluster. */
+  /**
+   * Counts of job results in the whole cluster while this node ran: stored, evicted, and stored without their value.
+   */
   readonly results = { stored: 0, evicted: 0, omitted: new Map<Omission, number>() }
 
   constructor(durations = noObserver) {
@@ -67,7 +69,7 @@ interface Frame {
   /** True for a transaction, a Kafka batch or a Redis pipeline. Such a frame has one rejection for all its messages. */
   readonly isAtomic: boolean
   readonly hasMessages: boolean
-  /** The messages that will count as accepted when the frame is confirmed. */
+  /** How many of the frame's messages were not rejected so far. They count as accepted when the frame is confirmed. */
   accepted: number
   /**
    * The sequence number of the last counted rejection. If the router resends a frame, the machine repeats its
@@ -97,7 +99,10 @@ export class UnconfirmedFrames {
     this.#frames.push({ first, last, sinceMs: this.#now(), isAtomic, hasMessages, accepted, lastRefused: 0 })
   }
 
-  /** Records that the cluster rejected this message. Ignores the sequences of control commands. */
+  /**
+   * Counts the cluster's rejection of the message with this sequence number, or of its whole frame if that is atomic.
+   * Does nothing if the sequence number belongs to a control command.
+   */
   refuse(sequence: number, code: ErrorCode): void {
     const frame = this.#frames.find(({ last }) => last >= sequence)
     if (frame === undefined || frame.first > sequence || sequence <= frame.lastRefused) return
@@ -107,7 +112,7 @@ export class UnconfirmedFrames {
     this.#traffic.countRefused(code, count)
   }
 
-  /** Records the result of a pipeline. */
+  /** Records how many messages of a Redis pipeline the cluster has accepted, and counts the rejected ones. */
   countPipeline({ sequence, accepted, refused }: Extract<Effect, { type: 'pipelineCounts' }>): void {
     const frame = this.#frames.find(({ first }) => first === sequence)
     if (frame === undefined) return

@@ -11,7 +11,10 @@ import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'
 import { OriginGuard } from './origin-guard.ts'
 
-/** A slightly oversized frame gets an error with a code. A frame above this size closes the socket at once. */
+/**
+ * The WebSocket server closes a client's socket at once for a frame above this size. It is a little above the
+ * protocol's frame limit, so that a slightly oversized frame gets an error with a code instead.
+ */
 const CLIENT_FRAME_BYTES_MAX = limits.frameBytesMax + 64 * 1024
 
 export class ClientListener implements Listener {
@@ -47,7 +50,7 @@ export class ClientListener implements Listener {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()
       if (this.#hasCapacity()) return this.#gateway.adopt(frames)
-      // Clients try the next server, and report this reason if there is none.
+      // Reject the client with a fault frame. It tries its next server, and reports this reason if there is none.
       fault(frames, 'Overloaded', 'this node has as many clients as its limit of open files allows')
     })
   }

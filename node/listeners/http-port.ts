@@ -15,26 +15,26 @@ import { TlsGate } from '../net/tls/tls-gate.ts'
 import { servePlainly } from './ignored-upgrade.ts'
 import { refuseHttp } from './tls-required.ts'
 
-/** The timeout for a whole request, milliseconds. Node requires it to be at least the headers timeout. */
+/** The timeout for receiving a whole HTTP request, in milliseconds. Node requires at least the headers timeout. */
 const REQUEST_MS = 300_000
-/** The interval at which a persistent error is logged, milliseconds. */
+/** Failures to accept a connection are logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
 
-/** Takes over the socket of an upgrade request. */
+/** Handles an HTTP request to upgrade to a WebSocket, and owns the request's socket from then on. */
 export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 
 export interface HttpPortOptions {
   /** The timeout for the headers of a request, milliseconds. */
   readonly headersTimeoutMs: number
   readonly logger: Logger
-  /** Absent: the port has no TLS. */
+  /** The node's TLS certificates. Undefined if the port has no TLS. */
   readonly certificates?: Certificates | undefined
 }
 
 export class HttpPort {
   readonly #logger: Logger
   readonly #server: Server
-  /** Reads requests from a connection. */
+  /** Passes a connected socket to the HTTP server, which then parses requests from it. */
   readonly #serve: (socket: Duplex) => void
   readonly #upgrades = new Map<string, UpgradeHandler>()
   /** All open sockets. The HTTP server itself stops tracking a socket once it is upgraded. */
@@ -48,7 +48,7 @@ export class HttpPort {
       requestTimeout: Math.max(REQUEST_MS, headersTimeoutMs),
       connectionsCheckingInterval: 1_000,
     })
-    // The server's built-in connection listener parses HTTP. It is called manually, because TLS may come first.
+    // Take over the server's built-in connection listener, which parses HTTP, so that a TLS handshake can come first.
     const [readHttp] = this.#server.listeners('connection') as [(socket: Duplex) => void]
     this.#server.removeAllListeners('connection')
     this.#serve = (socket) => readHttp.call(this.#server, socket)
@@ -82,7 +82,10 @@ export class HttpPort {
     this.#upgrades.set(path, handler)
   }
 
-  /** Resolves when the port is open, before the first connection is accepted. Rejects with MeshError `Precondition`. */
+  /**
+   * Opens the port, and resolves before the first connection is accepted. Rejects with MeshError `Precondition` if the
+   * port cannot be opened, for example because it is in use.
+   */
   async listen({ host, port }: HostPort): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', (error: NodeJS.ErrnoException) => {

@@ -9,14 +9,15 @@ export class HttpPublisher {
   readonly #closing = new AbortController()
   #client: Promise<Client> | undefined
 
-  /** `connect` must reject when its signal is aborted. */
+  /** `connect` creates the in-process SDK client. It must reject when its signal is aborted. */
   constructor(connect: (signal: AbortSignal) => Promise<Client>) {
     this.#connect = connect
   }
 
   /**
-   * The client has all permissions, so `check` must throw if the caller may not publish. It runs after the client has
-   * connected, because only then does a freshly started node know the current users.
+   * Publishes a message through the in-process client. That client has all permissions, so `check` must throw if the
+   * HTTP caller may not publish. It runs after the client has connected, because only then does a freshly started node
+   * know the current users.
    */
   async publish(topic: string, body: unknown, options: PublishOptions, check: () => void): Promise<{ id: string }> {
     this.#client ??= this.#connect(this.#closing.signal)
@@ -33,7 +34,8 @@ export class HttpPublisher {
   }
 
   /**
-   * Call it only after the node has stopped. Pending publishes fail without waiting for their outcome. Never rejects.
+   * Closes the in-process client. Call it only after the node has stopped, since pending publishes fail without waiting
+   * for their outcome. Never rejects.
    */
   async close(): Promise<void> {
     this.#closing.abort()

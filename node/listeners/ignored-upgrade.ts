@@ -7,7 +7,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 
-/** Headers that only serve the upgrade. */
+/** The HTTP headers with which a client offers a protocol upgrade. They are removed if the offer is ignored. */
 const offerHeaders = ['upgrade', 'http2-settings']
 
 /**
@@ -28,7 +28,7 @@ export function servePlainly(
     if (name.toLowerCase() === 'connection') lines.push(`${name}: ${withoutOffer(value)}`)
     else if (!offerHeaders.includes(name.toLowerCase())) lines.push(`${name}: ${value}`)
   }
-  // Node gives header values as latin1, one character a byte.
+  // Encode the rebuilt request as latin1, which is how Node decoded the headers, so that their bytes are unchanged.
   socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
   serve(socket)
 }

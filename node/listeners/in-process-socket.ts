@@ -14,7 +14,7 @@ type Defer = Clock['defer']
 
 /** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
 export interface RemoteClient {
-  /** The name of the adapter. */
+  /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
   /** The remote IP address. */
   readonly address: string | undefined
@@ -55,7 +55,7 @@ export class InProcessSocket implements FrameSocket {
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
   #remote: RemoteClient | undefined
-  /** Set by `pair` before it returns the two ends. */
+  /** The other end of this socket. `pair` sets it before it returns the two ends. */
   #peer: InProcessSocket = this
   #open = true
   #paused = false
@@ -66,7 +66,7 @@ export class InProcessSocket implements FrameSocket {
   readonly #onClose: (() => void)[] = []
   readonly #onDrain: (() => void)[] = []
 
-  /** Two ends of one socket. */
+  /** Creates two connected in-process sockets: each receives the frames that the other sends. */
   static pair(defer: Defer = systemClock.defer): [InProcessSocket, InProcessSocket] {
     const one = new InProcessSocket(defer)
     const other = new InProcessSocket(defer)
@@ -79,7 +79,7 @@ export class InProcessSocket implements FrameSocket {
     return this.#remote && (this.#remote.protocol ?? '')
   }
 
-  /** The session of an adapter ends with the connection of its remote client. */
+  /** Whether the session ends when this socket closes. True for an adapter's session, which cannot reconnect. */
   get isFinal(): boolean {
     return this.#remote !== undefined
   }
@@ -104,7 +104,10 @@ export class InProcessSocket implements FrameSocket {
     return this.#remote?.accessKeyId
   }
 
-  /** Counts the remote client's unsent bytes as this socket's, so that backpressure reaches the gateway. */
+  /**
+   * Links this socket to the remote client of an adapter. That client's unsent bytes then count as this socket's, so
+   * that its backpressure reaches the gateway.
+   */
   serve(remote: RemoteClient): void {
     this.#remote = remote
     const removeHandler = remote.onDrain(() => {
@@ -138,7 +141,10 @@ export class InProcessSocket implements FrameSocket {
     this.#schedule()
   }
 
-  /** The other end still gets the frames sent before. Both ends are notified asynchronously, as over TCP. */
+  /**
+   * Closes both ends of the socket, and notifies them asynchronously, as over TCP. Frames that were sent before still
+   * reach the other end, unless it is paused.
+   */
   close(): void {
     if (!this.#open) return
     this.#open = false
@@ -183,7 +189,7 @@ export class InProcessSocket implements FrameSocket {
     }
   }
 
-  /** The other end has closed. */
+  /** Closes this end of the socket and calls its close handlers, after the other end has closed. */
   #onPeerClosed(): void {
     if (!this.#open) return
     this.#open = false

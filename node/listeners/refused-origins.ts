@@ -5,7 +5,10 @@
 import type { Logger } from '../logging/logger.ts'
 
 const LOG_INTERVAL_MS = 60_000
-/** The limit of tracked origins, so that a client that invents origins fills neither the memory nor the log. */
+/**
+ * The most rejected origins that are tracked and logged at a time, so that a client that invents origins fills neither
+ * the memory nor the log.
+ */
 const ORIGINS_MAX = 100
 const ORIGIN_CHARS_MAX = 200
 
@@ -14,7 +17,7 @@ export class RefusedOrigins {
   readonly #now: () => number
   readonly #refusals = new Map<string, { readonly sinceMs: number; suppressed: number }>()
 
-  /** `now`: monotonic milliseconds. */
+  /** `now` returns the time of a monotonic clock, in milliseconds. */
   constructor(logger: Logger, now: () => number) {
     this.#logger = logger
     this.#now = now
@@ -35,7 +38,7 @@ export class RefusedOrigins {
     })
   }
 
-  /** Evicts expired origins, and returns whether another one fits. */
+  /** Forgets the rejected origins that were last logged over a minute ago. Returns whether another can be tracked. */
   #forgetOld(nowMs: number): boolean {
     for (const [origin, { sinceMs }] of this.#refusals)
       if (nowMs - sinceMs >= LOG_INTERVAL_MS) this.#refusals.delete(origin)

@@ -1,7 +1,7 @@
 /** Rejects plaintext connections on a port that requires TLS. */
 import type { Socket } from 'node:net'
 
-/** How long the client has to read the rejection, milliseconds. */
+/** How long a rejected plaintext connection stays open so that the client can read the error, in milliseconds. */
 const LINGER_MS = 1_000
 
 const message = 'this port takes only connections with TLS: write wss:// or https://'
@@ -16,7 +16,7 @@ const httpResponse = [
   body,
 ].join('\r\n')
 
-/** Rejects an HTTP or WebSocket client. */
+/** Answers an HTTP or WebSocket client that connected without TLS with status 426, and closes its connection. */
 export function refuseHttp(socket: Socket): void {
   refuseWith(socket, httpResponse)
 }

@@ -2,22 +2,22 @@
 import type { Logger } from './logger.ts'
 
 export interface AuditEntry {
-  /** The user name, or the kind of login if the caller has no user. */
+  /** Who acted: the user name, or the kind of login if the caller has no user. */
   readonly by: string
-  /** The IP address. Undefined: the caller is in the node's process. */
+  /** The caller's IP address. Undefined if the caller is in the node's process. */
   readonly from: string | undefined
   readonly action: string
   /** The name of what the action concerns, such as a queue, user or member. */
   readonly subject: string
   /** The part of the subject that the action concerns, such as a binding or access keys. */
   readonly detail?: string
-  /** Number of lines of the same kind before this one that were not logged. */
+  /** How many audit lines of the same kind were dropped before this one because of the limit per minute. */
   readonly omitted?: number
-  /** `done`, or the code of the error. */
+  /** `done` if the audited action succeeded, and otherwise the code of its error. */
   readonly result: string
 }
 
-/** A call of an adapter's client. */
+/** An operation that a client of a protocol adapter has requested, as it is described in the audit log. */
 export interface AdapterCall extends Pick<AuditEntry, 'action' | 'subject'> {
   /** The caller's IP address. It is needed if several connections share the adapter's session. */
   readonly from?: string | undefined
@@ -47,11 +47,11 @@ export function logAudit(logger: Logger, entry: AuditEntry): void {
   logger.warn('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
 }
 
-/** Failed logins that are logged per minute. Any client that reaches the node can cause one. */
+/** The most failed logins that are logged per minute, since any client that reaches the node can cause them. */
 const FAILED_LOGIN_LINES_MAX = 120
 const MINUTE_MS = 60_000
 
-/** Limits the lines of one kind per minute, and counts the rest. */
+/** A rate limit for one kind of audit line: allows a number of lines per minute, and counts the dropped ones. */
 export class LineLimit {
   readonly #linesMax: number
   readonly #now: () => number
@@ -64,7 +64,10 @@ export class LineLimit {
     this.#now = now
   }
 
-  /** Returns the fields to add to the next line, or undefined if that line must be omitted. */
+  /**
+   * Counts an audit line against the limit per minute. Returns undefined if the line must be dropped. Otherwise returns
+   * a field for the line with the number of lines that were dropped before it, if any were.
+   */
   take(): Pick<AuditEntry, 'omitted'> | undefined {
     const nowMs = this.#now()
     if (nowMs >= this.#minuteEndMs) [this.#minuteEndMs, this.#lines] = [nowMs + MINUTE_MS, 0]
@@ -84,7 +87,10 @@ export class LineLimit {
  */
 const EXPIRY_LINES_MAX = 120
 
-/** Logs the lists and streams that were deleted at the end of their TTLs, with the action of the same deletion by a client. */
+/**
+ * Writes audit lines for Redis lists and streams that were deleted because their TTL ended. The lines have the same
+ * action as if a client had purged the list or deleted the stream.
+ */
 export class ExpiryLog {
   readonly #logger: Logger
   readonly #limits: Readonly<Record<'list' | 'stream', LineLimit>>

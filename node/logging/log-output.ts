@@ -8,15 +8,15 @@
  */
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 
-/** The maximum number of bytes that are buffered for a blocked reader. */
+/** The most bytes of log lines that are buffered while the reader of the output does not read. */
 const BUFFER_BYTES_MAX = 1024 * 1024
-/** Retry intervals in milliseconds: for a blocked reader, and for a failing output. */
+/** How soon writing the log is retried, in milliseconds: if its reader is blocked, and if a write has failed. */
 const READER_RETRY_MS = 100
 const FAILURE_RETRY_MS = 1_000
-/** How long process exit waits for buffered lines, milliseconds. */
+/** How long the exiting process waits for its buffered log lines to be written, in milliseconds. */
 const EXIT_MS = 1_000
 
-/** Returns the line that reports lost lines, in the format of the log. */
+/** Returns the log line that says how many lines were dropped and why, in the format of the log (text or JSON). */
 export type DescribeLoss = (lines: number, why: string) => string
 
 export interface LogOutputOptions {
@@ -33,7 +33,7 @@ export interface LogOutputOptions {
 
 interface BufferedLines {
   bytes: Uint8Array
-  /** How many lines are lost if these bytes are never written. */
+  /** How many log lines count as lost if these bytes are never written: 1, or for a notice of lost lines its count. */
   readonly lines: number
 }
 
@@ -43,7 +43,7 @@ export class LogOutput {
   #bufferedBytes = 0
   #lost = 0
   #why = ''
-  /** The output ends in the middle of a line. */
+  /** True if the last write ended in the middle of a line, so a notice of lost lines must begin with a line feed. */
   #isTorn = false
   #isFailing = false
   #isRetrying = false
@@ -85,7 +85,7 @@ export class LogOutput {
     }
   }
 
-  /** Returns false when nothing is left to write. */
+  /** Writes the next buffered log line, or else the notice of lost lines. Returns false if there is neither. */
   #writeNext(): boolean {
     if (this.#buffered.length === 0) {
       if (this.#lost === 0) return false
@@ -133,7 +133,7 @@ export class LogOutput {
 
 let shared: LogOutput | undefined
 
-/** Standard output. All nodes of the process share it, so that their lines do not mix. */
+/** Returns the log writer for standard output. All nodes of the process share it, so that their lines do not mix. */
 export function standardOutput(): LogOutput {
   shared ??= openOutput(1, (why) => {
     const text = `meshmq: cannot write log lines to standard output (${why}): dropping them\n`
@@ -153,7 +153,7 @@ function openOutput(descriptor: 1 | 2, onFailure?: (why: string) => void): LogOu
   return output
 }
 
-/** Gives a slow reader time for the last lines, because they explain why the process exits. */
+/** At exit, blocks for up to `EXIT_MS` until the buffered log lines are written, since they explain the exit. */
 function writeLast(output: LogOutput): void {
   const pause = new Int32Array(new SharedArrayBuffer(4))
   for (const end = performance.now() + EXIT_MS; !output.flush() && performance.now() < end; ) {

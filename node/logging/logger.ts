@@ -18,7 +18,7 @@ export interface Logger {
   warn(message: string, fields?: LogFields): void
   /** Logs a failure. */
   error(message: string, fields?: LogFields): void
-  /** A logger that adds `fields` to each of its lines. If there is no such function, the same logger is used. */
+  /** Returns a logger that adds `fields` to each of its lines. If this method is absent, the node uses this logger. */
   child?(fields: LogFields): Logger
 }
 

@@ -10,7 +10,7 @@ import type { LogFields, Logger } from './logger.ts'
 
 const MINUTE_MS = 60_000
 const INTERVAL_MS_MAX = 5 * MINUTE_MS
-/** Most distinct lines that are tracked at a time. Further lines are not deduplicated. */
+/** The most distinct warnings and errors whose repetitions are counted at a time. Others are logged every time. */
 const LINES_MAX = 1_000
 
 interface Line {
@@ -31,7 +31,7 @@ export class RepeatedLines {
     this.logger = this.#wrap(logger, '')
   }
 
-  /** Logs the repetitions that were counted so far. */
+  /** Stops the timers, and logs how often each suppressed line was repeated since its last report. */
   end(): void {
     for (const [key, line] of this.#lines) {
       line.cancel()
@@ -83,7 +83,7 @@ export class RepeatedLines {
 
 const none: LogFields = {}
 
-/** The deduplication key of the fields. The stack of an error is ignored. */
+/** Returns a log line's fields as text, to recognize repeated lines. The stack of an error is ignored. */
 function textOf(fields: LogFields | undefined): string {
   return Object.entries(fields ?? none)
     .map(([name, value]) => `${name}=${value instanceof Error ? String(value) : jsonOf(value)}`)

@@ -1,6 +1,6 @@
 /** A progress line on standard error that is redrawn in place. It is shown only on a terminal. */
 
-/** Minimum interval between two updates, milliseconds. */
+/** The minimum interval between two redraws of the progress line, in milliseconds. */
 const INTERVAL_MS = 200
 
 export class Progress {
@@ -8,7 +8,7 @@ export class Progress {
   readonly #startedMs = performance.now()
   #shownMs = Number.NEGATIVE_INFINITY
 
-  /** `format` makes the line. `perSecond` is the average so far. */
+  /** `format` builds the progress line from the number of finished items and their average rate so far. */
   constructor(format: (done: number, perSecond: number) => string) {
     this.#format = format
   }
@@ -22,7 +22,7 @@ export class Progress {
     process.stderr.write(`\r\x1b[K${line.slice(0, process.stderr.columns - 1)}`)
   }
 
-  /** Erases the line before the command prints its result. */
+  /** Erases the progress line. Call it before the command prints its result. */
   end(): void {
     if (this.#shownMs > 0) process.stderr.write('\r\x1b[K')
   }

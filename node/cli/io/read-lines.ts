@@ -44,7 +44,7 @@ async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffe
     let bytes = chunk
     if (head !== undefined) {
       bytes = Buffer.concat([head, chunk])
-      // More bytes are awaited only while the first ones could begin a byte-order mark.
+      // The first bytes of the input may begin a byte-order mark. If so, wait until there are enough bytes to tell.
       head = bytes.length < 3 && [0xef, 0xfe, 0xff].includes(bytes[0]!) ? bytes : undefined
       if (head !== undefined) continue
       const encoding = markedEncoding(bytes)

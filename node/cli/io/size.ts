@@ -14,7 +14,7 @@ const units: readonly (readonly [name: string, bytes: number])[] = [
   ['B', 1],
 ]
 
-/** A parser for commander that returns bytes, at least one. A number without a unit is bytes. */
+/** Parses a command-line size such as `500MB` into bytes, at least one. A number without a unit is bytes. */
 export function parseSize(text: string): number {
   const [, amount, name] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i.exec(text) ?? []
   const [, unitBytes = Number.NaN] = units.find(([unit]) => unit.toLowerCase() === (name || 'b').toLowerCase()) ?? []

@@ -5,14 +5,14 @@ import { escapeControls, shorten, widthOf } from './terminal-text.ts'
 export type Rows = readonly (readonly (string | number)[])[]
 
 const GAP = '  '
-/** No column is shortened to less than this. */
+/** No table column is shortened to fewer characters than this to fit the terminal. */
 const WIDTH_MIN = 12
 /** The screen width that is reserved for the last column, which is never shortened, since no column follows it. */
 const LAST_WIDTH_RESERVED = 24
-/** The width to which columns are limited if padding them fully would exceed the maximum length of a string. */
+/** Table cells are padded to at most this width if full padding would make the table too long for one string. */
 const PADDED_WIDTH_MAX = 256
 
-/** Columns are as wide as their widest cell. The last one is not padded. */
+/** Formats a table as lines. Columns are as wide as their widest cell, and the last column is not padded. */
 export function tableLines(headers: readonly string[], rows: Rows): string[] {
   const lines = [headers, ...rows.map((row) => row.map(String))]
   const widths = widthsOf(lines, (cell) => cell.length).with(-1, 0)
@@ -22,8 +22,8 @@ export function tableLines(headers: readonly string[], rows: Rows): string[] {
 }
 
 /**
- * Like `tableLines`, for a terminal of this width. The widest columns are shortened first, but not those whose headers
- * are in `whole`.
+ * Formats a table for a terminal of this width. To make it fit, the widest columns are shortened first. The last column
+ * and the columns whose headers are in `whole` are never shortened.
  */
 export function terminalTable(
   headers: readonly string[],

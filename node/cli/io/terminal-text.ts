@@ -15,7 +15,7 @@ export function escapeControls(text: string, kept = ''): string {
   })
 }
 
-/** The number of columns that text without control characters takes. */
+/** Returns the number of terminal columns that the text takes. The text must have no control characters. */
 export function widthOf(text: string): number {
   return ASCII.test(text) ? text.length : [...text].reduce((sum, character) => sum + columnsOf(character), 0)
 }

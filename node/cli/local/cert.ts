@@ -119,7 +119,10 @@ export async function writeCertificates(
   return made
 }
 
-/** Throws MeshError `Precondition` if the folder has only one of the CA's two files. */
+/**
+ * Reads the CA's certificate and key from the folder, or returns undefined if it has neither. Throws MeshError
+ * `Precondition` if it has only one of the two files.
+ */
 function readCa(folder: string): Issued | undefined {
   const { cert, key } = filesOf(folder, 'ca')
   if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }

@@ -6,13 +6,13 @@ import { printNote } from '../io/output.ts'
 
 export const DEFAULT_PORT = 7101
 
-/** One port for each node, counting up from `port`. */
+/** The main ports of a development cluster: one for each of the `nodes`, counting up from `port`. */
 export interface DevPorts {
   readonly port: number
   readonly nodes: number
 }
 
-/** The parsed flags. For each adapter they may have `NAME` (true) and `NAMEPort` (a number). */
+/** The port flags of `meshmq dev`. An adapter's flags `--NAME` and `--NAME-port` appear as `NAME` and `NAMEPort`. */
 export interface DevPortFlags extends DevPorts {
   readonly [adapterFlag: string]: unknown
 }
@@ -24,11 +24,11 @@ export async function refuseUsedPorts({ port, nodes }: DevPorts): Promise<void> 
 }
 
 /**
- * Returns the first node's port for each adapter to open, by adapter name. Throws MeshError `Precondition` if the ports
- * of an adapter that a flag requests cannot be used.
+ * Chooses the adapters that `meshmq dev` opens, and returns the first node's port for each, by adapter name. Throws
+ * MeshError `Precondition` if a flag requests an adapter whose ports cannot be used.
  *
- * A default adapter needs no flag if the cluster runs on its default port. It is skipped with a note if its ports are
- * taken, for example by another broker.
+ * An adapter with `isDevDefault` needs no flag if the cluster runs on its default port. It is skipped with a note if
+ * its ports are taken, for example by another broker.
  */
 export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterList): Promise<Map<string, number>> {
   const { nodes, port } = flags
@@ -49,7 +49,7 @@ export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterL
   return chosen
 }
 
-/** Returns a problem if the `count` ports from `first` overlap the `count` ports from any of `others`. */
+/** Returns an error text if the `count` ports from `first` overlap the `count` ports from any of `others`. */
 function findOverlap(first: number, count: number, others: readonly number[]): string | undefined {
   const other = others.find((each) => Math.abs(each - first) < count)
   return other === undefined ? undefined : `port ${Math.max(first, other)} would be used twice`

@@ -131,7 +131,10 @@ function accessKeySecretFile(data: string): string {
   return file
 }
 
-/** The membership is part of the stored state, so a data directory cannot be reused with another number of nodes. */
+/**
+ * Throws if the data directory holds a cluster with another number of nodes. The membership is part of the stored
+ * state, so the number cannot change between starts.
+ */
 function checkStoredSize(data: string, nodes: number): void {
   let stored: string[]
   try {
@@ -173,8 +176,8 @@ async function untilReady(
 }
 
 /**
- * Rejects nodes of different clusters, because they never merge. This happens after a node's data directory has been
- * copied or moved.
+ * Throws if the started nodes belong to different clusters, which would never merge. This happens after a node's data
+ * directory has been copied or moved.
  */
 async function checkSameCluster(
   processes: readonly NodeProcess[],
@@ -183,7 +186,7 @@ async function checkSameCluster(
   caller: AdminCaller | undefined,
 ): Promise<void> {
   const responses = await Promise.all(urls.map((url) => fetchAdmin(url, '/status?stateHash=0', caller)))
-  // The error names all nodes, so the check waits until all of them respond.
+  // Compare the cluster ids only once all nodes respond, so that the error can name the cluster of each node.
   if (responses.some((response) => !response?.ok)) return
   const nodesOf = new Map<string, string[]>()
   responses.forEach((response, i) => {

@@ -2,7 +2,7 @@
  * Creates a test CA and the node certificates that it signs. The keys are ECDSA P-256, which every TLS library supports
  * and which is cheap for a server.
  *
- * The packages are large, so commands load this file only when they need it.
+ * The npm packages that this file imports are large, so commands load it only when they need it.
  */
 import 'reflect-metadata'
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto'

@@ -8,7 +8,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 
-/** A graceful stop transfers leadership and drains clients. A node that takes longer than this is hung. */
+/**
+ * How long a child node may take for its graceful stop (transferring leadership and draining clients). After that it
+ * counts as hung, and is killed.
+ */
 const STOP_TIMEOUT_MS = 15_000
 
 export class NodeProcess {
@@ -32,7 +35,7 @@ export class NodeProcess {
         resolve(this.exitReason)
       }
       this.#child.once('error', (error) => end(`could not be started (${error.message})`))
-      // 'close' comes after the last line of output, 'exit' may come before it.
+      // Wait for the child's 'close' event, since its 'exit' event may come before its last line of output.
       this.#child.once('close', (code, signal) =>
         end(signal === null ? `ended with exit code ${code}` : `ended by ${signal}`),
       )

@@ -31,7 +31,7 @@ If the cluster's other voters are running, a damaged node needs no repair: start
 }
 
 async function runRepair({ data, acceptLoss = false, json }: RepairCommandOptions): Promise<void> {
-  // The node's code is loaded only when it is needed.
+  // The node's code is imported on demand, so that the other CLI commands start faster.
   const { repairNode } = await import('../../index.ts')
   const report = await repairNode(data, { acceptLoss })
   if (json) return printJson(report)

@@ -34,7 +34,7 @@ export interface StartCommandOptions {
   readonly tlsPlain?: string
   readonly logLevel?: string
   readonly json?: boolean
-  /** The `host:port` of each adapter's flag, under the adapter's name. */
+  /** The `host:port` values of the adapters' flags, by flag name, such as `amqp` for `--amqp`. */
   readonly [adapter: string]: unknown
 }
 
@@ -61,7 +61,7 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
       field,
       `${name}${field[0]!.toUpperCase()}${field.slice(1)}`,
     ])
-    // A flag replaces only its field, so the adapter's other fields in the file still apply.
+    // An adapter's flag replaces one field of that adapter's option. The other fields from the config file stay.
     for (const [field, flag] of [['listen', name], ...flags] as [string, string][]) {
       if (options[flag] !== undefined)
         merged[name] = { ...(isObject(merged[name]) && merged[name]), [field]: options[flag] }
@@ -93,7 +93,7 @@ function isObject(value: unknown): value is object {
 function tlsOf({ tlsCert, tlsKey, tlsCa, tlsPlain }: StartCommandOptions, fromFile: unknown): { tls?: unknown } {
   const flags = Object.entries({ cert: tlsCert, key: tlsKey, ca: tlsCa, plain: tlsPlain })
   const given = flags.filter(([, value]) => value !== undefined)
-  // node/config/config.ts rejects a value that is not an object.
+  // A `tls` value in the config file that is not an object is left unchanged, for node/config/config.ts to reject.
   if (given.length === 0 && !isObject(fromFile)) return {}
   const all = [...Object.entries(isObject(fromFile) ? fromFile : {}), ...given]
   return {

@@ -50,16 +50,19 @@ interface Published {
 /** Where the messages go: to a topic, into one queue, or to a topic and into one stream. */
 interface Destination {
   publish(client: Client, body: unknown, options: PublishOptions): Promise<Confirmation>
-  /** Returns a hint for the user if no queue or stream gets the messages. */
+  /** Returns a hint for the user if no queue or stream gets the messages. `which` names the messages in the hint. */
   hint(client: Client, which: string): Promise<string | undefined>
 }
 
 /**
- * Limit for unconfirmed messages, in bytes: enough to fill frames, and little enough to stop soon after an error. The
- * SDK's own limit is 64 MiB.
+ * The most bytes of messages that the command publishes without waiting for confirms: enough to fill frames, and little
+ * enough to stop soon after an error. The SDK's own limit is 64 MiB.
  */
 const UNCONFIRMED_BYTES_MAX = 16 * 1024 * 1024
-/** Overhead that is counted for each message beside its body. It limits small messages to about a thousand at a time. */
+/**
+ * The bytes that each message counts toward `UNCONFIRMED_BYTES_MAX` in addition to its body. This keeps at most about a
+ * thousand small messages unconfirmed at a time.
+ */
 const MESSAGE_BYTES = 16 * 1024
 
 const aboutMessages = `${aboutBodies}
@@ -145,7 +148,10 @@ function toStream(name: string, topic: string): Destination {
   }
 }
 
-/** Adds the body, its options and the action to a command whose arguments so far name the destination. */
+/**
+ * Completes a publishing command whose arguments so far name the destination: adds the argument for the message body,
+ * the options of the message, and the action that publishes it.
+ */
 function addMessageOptions(
   command: Command,
   destinationOf: (...names: string[]) => Destination,
@@ -197,7 +203,7 @@ function addDeliveryOptions(command: Command): void {
 async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
   const content = (await readContent(argument, options)) ?? emptyContent(options)
   await withClient(options, async (client) => {
-    // The query for the hint runs concurrently with the publish, so it adds no latency.
+    // Check whether the topic is bound to any queue (the hint) concurrently with the publish, to add no latency.
     const [result, hint] = await Promise.all([publishMany(client, to, content, options), hintFor(client, to, options)])
     await printResult(result, hint, options)
   })
@@ -242,7 +248,10 @@ async function publishLines(to: Destination, argument: string | undefined, optio
   })
 }
 
-/** Publishes line by line. If a line cannot be sent, the lines before it are published, and the error says how many. */
+/**
+ * Publishes each line of the input as a message. If a line cannot be sent, the lines before it are still published, and
+ * the error says how many.
+ */
 async function publishEach(
   client: Client,
   to: Destination,
@@ -250,7 +259,7 @@ async function publishEach(
   stop: AbortSignal,
 ): Promise<Published> {
   const input = openInput(options.file)
-  // When the signal is aborted, the loop over the lines ends with an error.
+  // A stop signal such as Ctrl-C destroys the input stream, which ends the loop over its lines with an error.
   addAbortSignal(stop, input.stream)
   const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
   let published = 0
@@ -260,7 +269,7 @@ async function publishEach(
       last = await to.publish(client, body, publishOptions(options))
       published += 1
     } catch (error) {
-      // The input is closed now, because its next line may take long to arrive.
+      // A publish has failed. Close the input to end the read loop now, since the next line may take long to arrive.
       input.stream.destroy(error as Error)
       throw error
     }

@@ -57,7 +57,7 @@ async function answerRequests(
   })
   await client.respond(pattern, async (request) => {
     const { topic, headers, body } = request
-    // A request that cannot be printed is still answered. `outputFailed` then ends the command.
+    // A request is answered even if printing it fails. The failure aborts `outputFailed`, which ends the command.
     const printed = options.json
       ? printJson({ topic, headers, body })
       : printLine(`${topic} ${describeBody(body)}${describeDetails(headers)}`)

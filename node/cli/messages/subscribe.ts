@@ -42,8 +42,8 @@ Ctrl-C ends it. A message that was not printed is requeued.`,
 }
 
 /**
- * When a message cannot be printed, the loop ends with the error. That message and all after it are requeued, which
- * does not count towards `maxAttempts`.
+ * Subscribes to the pattern, and prints and acknowledges each message. If printing fails, it rejects with the error.
+ * That message and all after it are then requeued, which does not count towards `maxAttempts`.
  */
 async function printMessages(
   client: Client,
@@ -56,7 +56,7 @@ async function printMessages(
     prefetch: Math.min(options.prefetch, count),
     ...(queue === undefined ? {} : { queue }),
   })
-  // Draining ends the loop below, and lets the acks of all printed messages complete.
+  // On a stop signal, drain the client. That ends the message loop, and lets the acks of printed messages complete.
   void aborted(stop).then(() => client.drain())
   printHint(
     `waiting for messages of '${pattern}'${queue === undefined ? '' : ` in the queue '${queue}'`}; Ctrl-C ends it`,

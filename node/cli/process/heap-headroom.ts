@@ -4,19 +4,20 @@
  * V8 lets a heap grow by a share of its size, and counts new buffers as growth. A node has a small heap, and all its
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
- * The flag applies to the whole process. So only `meshmq start` sets it, and an embedded node does not.
+ * This file raises that share with V8's flag `--heap-growing-percent`, which applies to the whole process. So only
+ * `meshmq start` sets it, and an embedded node does not.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 
 const HEADROOM_BYTES = 32 * 1024 * 1024
-/** The heap growth is rounded to multiples of this percentage, so that V8's flag changes rarely. */
+/** The value for V8's `--heap-growing-percent` is rounded to a multiple of this, so that it changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
 const POLL_MS = 1_000
 /**
- * The major versions of Node on which the flag was tested. Node does not guarantee that a V8 flag can change after the
- * start, so other versions keep V8's default. ADR 11 says how to test a further one.
+ * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
+ * works, so other versions keep V8's default garbage collection. ADR 11 says how to test a further version.
  */
 export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 
@@ -29,7 +30,10 @@ export function growthPercent(heapBytes: number): number {
   return STEP_PERCENT * Math.round(percent / STEP_PERCENT)
 }
 
-/** Adapts the flag to the heap size for the life of the process, unless the operator has passed the flag to Node. */
+/**
+ * Keeps adapting V8's `--heap-growing-percent` to the heap size, so that a small heap is collected less often. Does
+ * nothing on an untested version of Node, or if the operator has passed that flag to Node.
+ */
 export function keepHeapHeadroom(): void {
   if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
   if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return

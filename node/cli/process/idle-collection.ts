@@ -11,7 +11,7 @@ import { backgroundClock, every } from '../../base/clock.ts'
 import { TESTED_NODE_MAJORS } from './heap-headroom.ts'
 
 const PERIOD_MS = 10_000
-/** The process is idle if its event loop is busy for less than this share of a period. */
+/** The process counts as idle if its event loop was busy for less than this fraction of the last `PERIOD_MS`. */
 const IDLE_UTILIZATION = 0.05
 /**
  * The number of garbage collections after the load has ended. The first one frees the buffers. V8 shrinks the young
@@ -21,7 +21,7 @@ const COLLECTIONS = 3
 /** A larger heap is not collected when idle, because a collection pauses the node for about 2 ms per MiB. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
 
-/** Decides at the end of each period whether to collect. */
+/** Decides at each periodic check whether to force a garbage collection. A few are due after load has ended. */
 export class IdleCollections {
   #left = 0
 

@@ -6,20 +6,20 @@ import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 
 /**
- * One request may come as several signals: in a terminal Ctrl-C reaches a node and also npm, which passes it on.
- * Signals within this time after the first one are the same request. Milliseconds.
+ * Stop signals within this many milliseconds after the first one do not force an exit. One Ctrl-C may arrive twice,
+ * since the terminal sends it to the node and also to npm, which passes it on.
  */
 const SAME_REQUEST_MS = 500
 
 export interface StopRequest {
-  /** Resolves with the first signal. */
+  /** Resolves with the name of the first stop signal that the process receives. */
   readonly made: Promise<NodeJS.Signals>
   readonly isMade: boolean
 }
 
 let request: StopRequest | undefined
 
-/** Returns the stop request of this process. The first call installs the signal handlers. */
+/** Returns the object that tells whether a stop signal has arrived. The first call installs the signal handlers. */
 export function stopRequest(): StopRequest {
   request ??= installHandlers()
   return request
@@ -34,8 +34,8 @@ function installHandlers(): StopRequest {
   const onSignal = (signal: NodeJS.Signals): void => {
     atMs ??= performance.now()
     resolveMade(signal)
-    // Shells give this exit code to a process that a signal has ended. The handler must exit by itself, because the
-    // signal alone would not end process 1 of a container.
+    // A repeated stop signal ends the process at once, with the exit code that shells use for that signal. The handler
+    // must exit by itself, because the signal alone would not end process 1 of a container.
     if (performance.now() - atMs > SAME_REQUEST_MS) process.exit(128 + constants.signals[signal])
   }
   const missed = missedSignal()
@@ -66,7 +66,7 @@ function missedSignal(): NodeJS.Signals | undefined {
   return missing.length === 1 ? missing[0] : undefined
 }
 
-/** Whether a signal is in a mask of /proc/…/status. */
+/** Whether the signal's bit is set in a hexadecimal signal mask from /proc/PID/status, such as `SigIgn`. */
 function hasSignal(mask: string, signal: NodeJS.Signals): boolean {
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
 }

@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url'
 /** The source map of each bundle file, or undefined for a file that has none. */
 const maps = new Map<string, SourceMap | undefined>()
 
-/** Replaces all bundle locations in the text by source locations. */
+/** Replaces each `file:line:column` of the bundled CLI in a stack trace by the location in the source files. */
 export function nameSources(text: string): string {
   return text.replace(/(file:\/\/[^()\s"\\]+):(\d+):(\d+)/g, (location, url: string, line: string, column: string) => {
     const origin = mapOf(url)?.findOrigin(Number(line), Number(column))
@@ -22,7 +22,7 @@ export function nameSources(text: string): string {
   })
 }
 
-/** Maps the stacks of uncaught errors too, which Node itself prints. */
+/** Makes the stack traces of uncaught errors, which Node itself prints, name source files and not the bundle. */
 export function nameSourcesOfUncaught(): void {
   process.on('uncaughtExceptionMonitor', (error) => {
     if (error instanceof Error && error.stack !== undefined) error.stack = nameSources(error.stack)

@@ -96,7 +96,8 @@ async function importOwnFormat(client: Client, json: unknown, options: SessionOp
     return rights?.admin && (password || Object.values(tokens).some(Boolean)) && hasRoom
   })
   const isOpen = admin !== undefined && (await isOpenCluster(client).catch(falseIf('Forbidden', 'Protocol')))
-  // A node of an older release has no dry run.
+  // Validate the import with a dry run before creating the first user. A node of an older release has no dry run, and
+  // gets a plain import.
   const isChecked =
     isOpen &&
     (await client.admin.importDefinitions(definitions, { dryRun: true }).then(() => true, falseIf('Unsupported')))

@@ -155,8 +155,8 @@ async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter):
 }
 
 /**
- * Throws if the chosen dead letters are in a stream, from which no message can be moved. An origin may still have dead
- * letters in a queue, from before its setting was changed.
+ * Throws if the dead letters to redrive are in a stream, from which no message can be moved. It does not throw if the
+ * `--origin` queue also has dead letters in a queue, from before its `deadLetter` setting named the stream.
  */
 async function rejectStream(client: Client, options: DlqOptions & Filter): Promise<void> {
   const stream = await streamOf(client, options)
@@ -179,8 +179,8 @@ async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<St
 }
 
 /**
- * Returns the queues that `show` peeks into, each with a filter. Queues other than the default one may hold ordinary
- * messages too, which a filter by origin excludes.
+ * Returns the queues that `meshmq dlq show` peeks into, each with a filter. A queue other than the default dead-letter
+ * queue may hold ordinary messages too, so it gets a filter by origin, which excludes them.
  */
 async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<[queue: string, filter: Filter][]> {
   if (options.queue !== undefined) return [[options.queue, filterOf(options)]]

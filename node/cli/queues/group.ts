@@ -58,7 +58,7 @@ Examples:
   )
 }
 
-/** The row of a group in the output. */
+/** Converts the stats of a stream group's queue to the row that `meshmq group` prints. */
 function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly group: GroupStats }) {
   const { stream, oldestMs, ...rest } = group
   return { stream, group: queue.slice(stream.length + 1), queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers }

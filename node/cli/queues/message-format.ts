@@ -5,10 +5,10 @@ import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
 import { escapeControls, shorten } from '../io/terminal-text.ts'
 
-/** The width of bodies and errors in a list. */
+/** The most terminal columns that a message body or an error takes in the table of `meshmq message ls`. */
 const PREVIEW_WIDTH = 60
 
-/** The header of the column with the time, by state. */
+/** The header of the time column of `meshmq message ls`, by the state of the listed messages. */
 const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE' } as const
 
 /** Formats one page of `meshmq message ls` as a table. Each message is one line, also in a pipe. */
@@ -31,7 +31,7 @@ export function listedAsJson(message: ListedMessage): object {
   return { ...messageAsJson(message), state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
 }
 
-/** All that is known about a message, in several lines. */
+/** Formats a message for `meshmq message show`: its state, headers, body and errors, in several lines. */
 export function describeListed(message: ListedMessage): string {
   const { id, state, topic, timestamp, dueAt, since, until, client, node, attempt, failures, lastError } = message
   const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message
@@ -66,7 +66,7 @@ export function errorIn({ error, errorName, errorStack }: DeadLetter): LastError
   return { message: error, ...(errorName && { name: errorName }), ...(errorStack && { stack: errorStack }) }
 }
 
-/** The indented lines of the stack, without a first line that only repeats the error. */
+/** Returns the error's stack trace as indented lines, without a first line that only repeats the error message. */
 export function stackLines(error: LastError | undefined): string[] {
   const lines = error?.stack?.split('\n') ?? []
   return lines.slice(lines[0] === headline(error) ? 1 : 0).map((line) => `    ${line.trim()}`)
@@ -83,7 +83,7 @@ function headline(error: LastError | undefined): string {
 }
 
 function preview(text: string): string {
-  // Only the two ends of a large body can be shown, so the rest is not examined.
+  // The preview shows only the two ends of a long text, so cut out the middle before escaping and measuring it.
   const ends =
     text.length > 4 * PREVIEW_WIDTH ? text.slice(0, 2 * PREVIEW_WIDTH) + text.slice(-2 * PREVIEW_WIDTH) : text
   return shorten(escapeControls(ends), PREVIEW_WIDTH)

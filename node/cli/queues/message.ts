@@ -35,7 +35,7 @@ const changes = {
   promote: { done: 'promoted', absent: 'has no delayed message' },
 } as const
 
-/** A page ends early when its bodies have this many bytes. */
+/** `meshmq message ls` fetches no further messages once the bodies that it has fetched total this many bytes. */
 const PAGE_BYTES_MAX = 16 * 1024 * 1024
 
 export function addMessageCommands(program: Command): void {
@@ -134,7 +134,7 @@ async function changeMessages(queue: Queue, change: keyof typeof changes, ids: s
       else missing.push(id)
     }
   } finally {
-    // The count is printed even after a failure, since the earlier changes stay in effect.
+    // Print how many messages were removed or promoted even after a failure, since those changes stay in effect.
     if (count > 0) await (options.json ? printJson({ [done]: count }) : printLine(`${done} ${count} messages`))
   }
   if (missing.length > 0) throw new MeshError('NotFound', `the queue '${queue.name}' ${absent} ${missing.join(', ')}`)

@@ -105,7 +105,7 @@ async function deleteQueue(name: string, options: SessionOptions & { readonly ye
   await withClient(options, async (client) => {
     const { ready, delayed, unsettled } = await client.queue(name).stats({ consistent: true })
     const count = ready + delayed + unsettled
-    // Unlike `purge`, this needs no `--yes` in a script: scripts written for earlier releases do not pass it.
+    // Ask for confirmation only on a terminal, unlike `purge`: scripts for earlier releases delete without `--yes`.
     if (count > 0 && !options.yes && process.stdin.isTTY) {
       await confirm(`Delete the queue '${name}' with its ${count} messages?`)
     }
@@ -170,7 +170,7 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
     stats.delayed,
     stats.paused ? 'yes' : '',
   ])
-  // New columns go last, so that scripts find the others where they were.
+  // Add new columns at the end of this table, since scripts read the existing columns by position.
   await printTable(['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED'], rows)
 }
 

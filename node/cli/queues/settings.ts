@@ -85,7 +85,7 @@ async function listSettings(options: SessionOptions & { readonly json?: boolean 
   await printTable(['QUEUES', 'SETTINGS'], rows)
 }
 
-/** Formats a setting in the syntax of `declare`. */
+/** Formats the value of a queue setting in the syntax that `meshmq queue declare` accepts. */
 export function formatSetting(value: unknown, name?: string): string {
   if (typeof value !== 'object' || value === null) return String(value)
   if (name !== 'retry') return JSON.stringify(value)
@@ -99,13 +99,16 @@ async function warnIfMissing(client: Client, name: string): Promise<void> {
   try {
     await client.queue(name).stats({ consistent: true })
   } catch (error) {
-    // The override is applied, so a failed check does not fail the command.
+    // The settings override is already stored, so a failed check for the queue's existence does not fail the command.
     if (!(error instanceof MeshError)) throw error
     if (error.code === 'NotFound') printNote(`there is no queue '${name}' yet; it will have the settings`)
   }
 }
 
-/** Reads `name=value`, repeatable. */
+/**
+ * Returns a parser for commander that collects `name=value` arguments into queue settings. Only the names in `known`
+ * are accepted.
+ */
 function collectSettings(known: readonly string[]) {
   return (text: string, previous: QueueChanges = {}): QueueChanges => {
     const at = text.indexOf('=')
@@ -145,7 +148,7 @@ function mapIn(text: string, isOpaque: boolean): unknown {
   }
 }
 
-/** Reads `initialMs,factor,maxMs`. Later numbers may be left out. */
+/** Parses the queue setting `retry` from the text `initialMs,factor,maxMs`. Later numbers may be left out. */
 function retryRuleIn(text: string): unknown {
   const [initialMs, factor, maxMs, ...more] = text.split(',').map(numberIn)
   if (more.length > 0) throw new InvalidArgumentError('retry must have three numbers at most: initialMs,factor,maxMs.')

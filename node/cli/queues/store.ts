@@ -122,7 +122,7 @@ function watchKeys(name: string, prefix: string | undefined, options: Flags): Pr
   })
 }
 
-/** A missing store is an error here, unlike in the SDK, because the name is most likely mistyped. */
+/** Deletes a store. A missing store is an error here, unlike in the SDK, since the name is most likely mistyped. */
 function dropStore(name: string, options: Flags): Promise<void> {
   return withStore(name, options, async (store) => {
     const { keys } = await store.stats({ consistent: true })

@@ -37,7 +37,7 @@ const columns = {
   age: { head: 'OLDEST', value: ({ oldestAgeMs }: QueueRow) => formatAge(oldestAgeMs) },
 } as const
 
-/** The number of rows if standard output is not a terminal. */
+/** How many queues `meshmq top` shows without `--limit` if standard output is not a terminal. */
 const ROWS_BY_DEFAULT = 20
 /** The number of lines on the screen above the first queue's row. */
 const HEAD_LINES = 4

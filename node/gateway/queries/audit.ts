@@ -14,7 +14,7 @@ const actions: Partial<Record<Query['what'], string>> = {
 
 export class QueryAudit {
   readonly #access: Access
-  /** The kinds of query that are already logged for each connection. */
+  /** For each connection, the names of the queries that already have an audit line, so that repeats get none. */
   readonly #logged = new WeakMap<ClientSession, Set<string>>()
 
   constructor(access: Access) {
@@ -22,8 +22,8 @@ export class QueryAudit {
   }
 
   /**
-   * Logs a permitted export. An export consists of many queries, but gets only one line on each connection that it
-   * uses.
+   * Logs a permitted backup or export of definitions. These consist of many queries, so only the first part gets an
+   * audit line, and the first query after the client has moved to another connection.
    */
   allowed(session: ClientSession, { what, name, place }: Query): void {
     if (what !== 'backup' && what !== 'definitions') return
@@ -32,8 +32,8 @@ export class QueryAudit {
   }
 
   /**
-   * Logs a forbidden query. Dashboards repeat their queries every few seconds, so a connection gets only one line for
-   * each kind of query. Exports and imports are always logged.
+   * Logs a forbidden query if it asks for messages, users or access keys, or is an export or import. Dashboards repeat
+   * their queries, so a connection gets only one line for each kind, but every export and import gets its own.
    */
   forbidden(session: ClientSession, { what, name }: Query): void {
     const isCopy = Object.hasOwn(actions, what)
@@ -59,7 +59,7 @@ export class QueryAudit {
 
   #write({ user, socket }: ClientSession, what: Query['what'], subject: string, result: string): void {
     const action = actions[what] ?? what
-    // The subject is truncated, since a client may send an invalid name of any length.
+    // Truncate the name in the audit line, since a client may send an invalid name of any length.
     this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
   }
 }

@@ -10,11 +10,12 @@ import type { DryRun, Machine } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
 /**
- * The rows that all copies of a node may have together: queues, bindings, users and commands. Above that the oldest
- * copies are evicted, those of admins last. One copy alone is bounded by the limits of the cluster.
+ * Limits the memory of all dry runs on a node, counted as the queues, bindings and users in their copies of the state,
+ * plus the commands applied to them. Above the limit the oldest dry runs are evicted, those of admins last. A single
+ * dry run is bounded only by the limits of the cluster.
  */
 const ROWS_MAX = 200_000
-/** The number of rows that an empty copy counts toward `ROWS_MAX`. */
+/** The fixed amount that each dry run counts toward the memory limit `ROWS_MAX`, even if its state copy is empty. */
 const BASE_ROWS = 100
 
 interface OpenRun {
@@ -38,7 +39,11 @@ export class DryRuns {
     this.#rowsMax = rowsMax
   }
 
-  /** Rejects with Overloaded if this dry run was evicted in favor of others. A rejected command ends the dry run. */
+  /**
+   * Answers one query of a dry run. A query with commands applies them to the session's copy of the state, and the
+   * first rejected command ends the dry run. A query without commands ends the previous dry run and, unless it has an
+   * `offset`, begins a new one. Rejects with Overloaded if the dry run was evicted in favor of others.
+   */
   async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
@@ -78,8 +83,8 @@ export class DryRuns {
   }
 
   /**
-   * Adds rows to the size of a dry run, and evicts dry runs while the total is above the limit. Throws if this dry run
-   * is evicted.
+   * Counts `rows` more objects or commands toward the memory limit of all dry runs, and evicts dry runs while the total
+   * is above that limit. Throws Overloaded if this dry run is evicted.
    */
   #grow(session: ClientSession, run: OpenRun, rows: number): void {
     run.rows += rows

@@ -5,19 +5,19 @@ import { entryTimeMs, entryWallMs } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 
 const KNOWN_MAX = 10_000
-/** The longest wait for entries that are read from disk, milliseconds. */
+/** How long a query for the ages of messages waits for log entries to be read, in milliseconds. */
 const WAIT_MS = 250
 
 export interface EntryTime {
   readonly wallMs: number
-  /** The machine's time, which does not depend on any wall clock. */
+  /** The machine time of the log entry, which does not depend on any wall clock. */
   readonly timeMs: number
 }
 
 export class EntryTimes {
   readonly #bodies: BodyReader
   readonly #clock: Clock
-  /** By log index, least recently used first. */
+  /** The cached timestamps of log entries, by log index, least recently used first. */
   readonly #known = new Map<number, EntryTime>()
   readonly #reading = new Set<number>()
 
@@ -48,7 +48,7 @@ export class EntryTimes {
   }
 
   async #read(index: number): Promise<void> {
-    // Fetching an entry from another node may be slow, so only one read per entry is pending.
+    // Start no second read of a log entry while one is pending, since fetching it from another node may be slow.
     if (this.#reading.has(index)) return
     this.#reading.add(index)
     const entry = await this.#bodies.entryAt(index)

@@ -14,16 +14,16 @@ import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { SEARCH_MS } from './message-source.ts'
 import { readDeadLetterRecords } from './peek.ts'
 
-/** The maximum number of reads of one binary search. */
+/** The most log reads that one binary search for a message may make before it gives up. */
 export const PROBES_MAX = 48
 
 /**
- * A search ends when it has found the message in this many entries. Each group of a stream may get its copy of the
- * message from a separate entry.
+ * The search for a message by its id ends when it has found the message in this many log entries. There may be many,
+ * since each group of a stream may get its copy from a separate backfill.
  */
 const ENTRIES_MAX = 2 * limits.groupsPerStreamMax
 
-/** A copy of the publisher's frame in the log. */
+/** One occurrence in the log of a frame with messages. A frame that was resent may occur several times. */
 export interface SentFrame {
   readonly session: number
   /** When it sent the frame, the publisher had seen the outcomes up to this sequence number. */
@@ -39,12 +39,13 @@ export interface SentFrame {
 }
 
 /**
- * Answers the query `find`. The publisher's frame may be in the log more than once, since it is sent again after a lost
- * link. Only one of these frames takes effect, and the queues refer to that one. So the search ends once a queue has
- * the message, unless there are streams: each backfill of a stream group puts the message into the log again.
+ * Answers the query `find`, which looks for a message by its id in all queues. The publisher's frame may be in the log
+ * more than once, since it is sent again after a lost link. Only one of these frames takes effect, and the queues refer
+ * to that one. So the search ends once a queue has the message, unless there are streams: each backfill of a stream
+ * group puts the message into the log again.
  *
- * `isVisible` filters the copies for a user with limited permissions. Such a user gets the topic only together with a
- * copy.
+ * For a user with limited permissions, `isVisible` says which queues' copies of the message the user may see. Such a
+ * user learns the message's topic only if a copy is visible.
  */
 export async function findMessage(
   machine: Machine,
@@ -81,8 +82,8 @@ export async function findMessage(
     return { ...(published && isShown && { published }), ...rest }
   }
   /**
-   * Searches the backfill frames at or after the log index `start` for further entries with the message. Returns the
-   * copies from those entries and from the `known` ones.
+   * Searches the backfill frames at or after the log index `start` for further entries with the sought message. Answers
+   * with the queued copies that refer to those entries, or to the entries whose indexes are in `known`.
    */
   const withBackfills = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
@@ -167,7 +168,7 @@ export function has({ first, count }: SentFrame, sequence: number): boolean {
 const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.batch, FrameKind.pipeline, FrameKind.fire]
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
-/** Returns the frames with messages of these sessions or schedules. */
+/** Returns the frames of the log entry that hold messages published by one of these sessions or schedules. */
 export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KINDS_WITH_MESSAGES): SentFrame[] {
   const frames: SentFrame[] = []
   if (entry.type !== EntryType.command) return frames
@@ -194,8 +195,8 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
 }
 
 /**
- * Completes the dead-letter records of the copies: adds the handlers' errors, and the earlier records that a message
- * from a stream carries within itself.
+ * Completes the dead-letter records of a message's copies in queues: adds the handlers' errors from the log, and the
+ * earlier records that a message from a stream carries within itself.
  */
 async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []

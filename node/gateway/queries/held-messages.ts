@@ -3,7 +3,7 @@ import type { HeldMessage } from '../../../wire/frames/session.ts'
 import type { InFlightMessage } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 
-/** The maximum number of messages of one answer. */
+/** The most messages in one answer to the query `inFlight`. */
 export const HELD_MESSAGES_MAX = 1_000
 
 /**

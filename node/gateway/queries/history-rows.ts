@@ -1,13 +1,13 @@
 /** Code that the rate history of the cluster shares with the rate histories of single queues. */
 import type { HistoryRow } from '../../../wire/frames/session.ts'
 
-/** Sampling interval, milliseconds. */
+/** The interval at which the message counters are sampled for the rate histories, in milliseconds. */
 export const SAMPLE_MS = 5_000
 export const HISTORY_MS = 15 * 60_000
 
 export type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
-/** Appends the row, and drops the oldest one of a full history. */
+/** Appends a sample's row to a rate history, and drops the oldest row if the history then exceeds `HISTORY_MS`. */
 export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   rows.push(row)
   if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()

@@ -8,7 +8,10 @@ import type { OffsetRange } from '../../../wire/model/stream.ts'
 import type { Machine } from '../../machine/index.ts'
 import { PAGE_BYTES_MAX, type PartitionReader, pageBytesOf } from './partition-reader.ts'
 
-/** The most links that one query follows. Each link into a segment costs a binary search of the segment's pages. */
+/**
+ * The most messages that one query visits while it follows a key's messages backwards through a stream. Each one that
+ * is in a segment costs a binary search of the segment's pages.
+ */
 const LINKS_MAX = 256
 
 export interface ChainSource {
@@ -16,7 +19,10 @@ export interface ChainSource {
   readonly reader: PartitionReader
 }
 
-/** Asks for the key's messages from `from` (inclusive) to `end` (exclusive). The walk starts at the message `last`. */
+/**
+ * Asks for the messages with one key at the offsets `from` (inclusive) to `end` (exclusive) of a stream. They are read
+ * backwards, beginning with the key's message at the offset `last`.
+ */
 export interface ChainQuery {
   readonly stream: string
   readonly key: string
@@ -29,12 +35,15 @@ export type Chain =
   | {
       readonly messages: readonly OutgoingDelivery[]
       readonly ranges: readonly OffsetRange[]
-      /** Whether the chain has reached an offset below `from`. If not, retention may have removed its beginning. */
+      /**
+       * True if the backward read reached a message of the key below the requested range, so that none in the range can
+       * be missing. If false, retention may have removed the key's earlier messages.
+       */
       readonly isWhole: boolean
     }
-  /** The chain is too long for one answer, and continues at this offset. */
+  /** The key has too many messages for one answer. The backward read must continue at the offset `earlier`. */
   | { readonly earlier: number }
-  /** The message just below `lostUntil` is lost on all members. */
+  /** The key's message at the offset `lostUntil - 1` is lost on all members, so its earlier ones cannot be reached. */
   | { readonly lostUntil: number }
 
 type Link =
@@ -62,7 +71,10 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
   return { messages: messages.reverse(), ranges: ranges.reverse(), isWhole: offset !== undefined && offset < from }
 }
 
-/** Reads the message at `offset` and its link to the previous one. Undefined if retention has removed the message. */
+/**
+ * Reads the message at `offset`, and the offset of the previous message with the same key. Returns undefined if
+ * retention has removed the message.
+ */
 async function linkAt({ machine, reader }: ChainSource, stream: string, offset: number): Promise<Link | undefined> {
   const makePlan = () => {
     const location = machine.streams.locationOf(stream, offset)

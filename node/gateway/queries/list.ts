@@ -13,7 +13,10 @@ import { isUnreadCursor, listUnread } from './unread/scan.ts'
 
 const NO_BODY = new Uint8Array(0)
 
-/** Returns the page, or undefined if there is no such queue. Throws MeshError Validation. */
+/**
+ * Returns one page of the queue's messages in the requested state, or undefined if there is no such queue. Throws
+ * MeshError Validation for an invalid state or cursor.
+ */
 export async function listMessages(
   source: MessageSource,
   { name = '', state = 'ready', after, max = limits.namedMessagesMax }: Query,
@@ -50,8 +53,8 @@ export function unreadOf(
 }
 
 /**
- * Reads the messages from the log, as many as fit into one answer and at least one. `read` is the number of copies that
- * were processed. A message that left its queue meanwhile may be missing.
+ * Reads the queued messages that `copies` refer to from the log, as many as fit into one answer and at least one.
+ * `read` is how many of `copies` were processed. A message that left its queue meanwhile may be missing.
  */
 export async function readCopies(
   bodies: BodyReader,

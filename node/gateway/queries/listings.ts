@@ -11,7 +11,7 @@ import { EntryTimes } from './entry-times.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
 import { TopK } from './top-k.ts'
 
-/** The maximum number of rows of one answer. */
+/** The most queues or connections on one page of a listing. */
 const ROWS_MAX = 500
 const ROWS_BY_DEFAULT = 50
 
@@ -43,7 +43,10 @@ export class Listings {
   readonly #options: ListingsOptions
   readonly #rateHistory: RateHistory
   readonly #times: EntryTimes
-  /** The machine's time at the last query, and the monotonic time at which a query first saw that value. */
+  /**
+   * The machine time at the last query for message ages, and the monotonic time at which a query first saw that value.
+   * They are used to estimate how far machine time would have advanced while the cluster is idle.
+   */
   #seen = { timeMs: Number.NaN, atMs: 0 }
   readonly #queueKeys: Keys<QueueView> = {
     name: () => 0,
@@ -64,7 +67,7 @@ export class Listings {
     this.#times = new EntryTimes(options.bodies, options.clock)
   }
 
-  /** Called when the machine has applied an entry. */
+  /** Resumes the sampling of message rates if it has paused on an idle node. Called for each effect of an entry. */
   wake(): void {
     this.#rateHistory.wake()
   }
@@ -73,7 +76,7 @@ export class Listings {
     this.#rateHistory.stop()
   }
 
-  /** The measured message rates. */
+  /** The message rates of each queue, and the history of the cluster's rates. */
   get rates(): Pick<RateHistory, 'ratesOf' | 'rows'> {
     return this.#rateHistory
   }
@@ -89,7 +92,10 @@ export class Listings {
     return this.#rateHistory.rowsOf(queue)
   }
 
-  /** Lists and counts only the queues that are visible to the caller. */
+  /**
+   * Returns one page of the queues that match the query's search, in its sort order, and the total number of matches.
+   * Only the queues that `isVisible` accepts are listed and counted.
+   */
   async queuePage(
     query: Query,
     isVisible: (queue: string) => boolean = () => true,
@@ -105,7 +111,8 @@ export class Listings {
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queues.all()
     await inSlices(clock, all, (queue) => {
       if (!fits(queue.name) || !isVisible(queue.name)) return
-      // The messages in a stream have no log index by which their age could be compared.
+      // A stream group's unread messages have no log index to compare ages by. So when sorting by age, such groups are
+      // sorted separately, by timestamp.
       const oldestMs = query.sort === 'age' ? queue.oldestInStreamMs : undefined
       if (oldestMs === undefined) selection.offer({ row: queue, key: keyOf(queue) })
       else groups.offer({ row: queue, key: -oldestMs })
@@ -120,7 +127,9 @@ export class Listings {
     return { total: selection.total + groups.total, queues: await this.#queueRows(machine, chosen) }
   }
 
-  /** Merges two lists that are each sorted by age. The order within each list is kept. */
+  /**
+   * Merges ordinary queues and stream groups, each already sorted by the age of their oldest message, into one list.
+   */
   async #mergeByAge(queues: QueueView[], groups: QueueView[], isDescending = false): Promise<QueueView[]> {
     if (groups.length === 0) return queues
     const keys = (await this.agesOf([...queues, ...groups])).map((age = -1) => (isDescending ? -age : age))
@@ -148,14 +157,15 @@ export class Listings {
     const nowMs = wallNow()
     const { timeMs } = replica.machine
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
-    // The machine's time advances only with entries, and an idle cluster has none.
+    // Machine time advances only with log entries, so add the time that has passed without one to the ages.
     const idleMs = clock.now() - this.#seen.atMs
     return oldest.map((message, i) => {
       const storedMs = queues[i]!.oldestInStreamMs
       const inStream = storedMs === undefined ? undefined : Math.max(0, Math.floor(nowMs - storedMs))
       if (message === undefined) return inStream
       const { index, wallMs } = message
-      // A dead letter stores only a wall-clock time. Its machine time is that of the first query that saw it.
+      // A dead letter stores only the wall-clock time of its arrival. In place of the machine time of the arrival, use
+      // the machine time at which a query first saw the dead letter.
       const since = wallMs ? { ...this.#times.knownOr(index, { wallMs, timeMs }), wallMs } : times.get(index)
       if (since === undefined) return inStream
       return Math.max(inStream ?? 0, nowMs - since.wallMs, Math.floor(timeMs + idleMs - since.timeMs))
@@ -166,7 +176,7 @@ export class Listings {
     const ages = await this.agesOf(queues)
     return queues.flatMap(({ id, name }, i) => {
       const stats = machine.queues.statsWithoutBindings(name)
-      // The queue may have been deleted meanwhile.
+      // Leave out a queue that was deleted while the ages of the messages were read.
       if (stats === undefined) return []
       const rates = this.#rateHistory.ratesOf(id)
       const oldestAgeMs = ages[i]
@@ -219,7 +229,10 @@ function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
   return Math.min(max, ROWS_MAX)
 }
 
-/** `descending` reverses the order of the keys. Rows with equal keys stay in name order, unless the name is the key. */
+/**
+ * Creates the heap that selects the query's page of a listing. Rows are ordered by their sort keys, which `descending`
+ * reverses. Ties are in name order (`isBefore`), which is reversed only if the listing is sorted by a name.
+ */
 function topKOf<T>(query: Query, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
   const { sort, descending = false, offset = 0 } = query
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'

@@ -33,27 +33,32 @@ interface Candidate {
   readonly isBackfill: boolean
 }
 
-/** The state of a search between two queries. */
+/**
+ * The state of a search for messages by id. It is encoded in the cursor with which the client's next query continues.
+ */
 interface Progress {
-  /** The range of the log that is left to scan. `from` is 0 until the binary search has run. */
+  /** The log indexes `from` to `to` are left to scan. `from` is 0 until the binary search of the log has run. */
   readonly from: number
   readonly to: number
   /**
-   * The number of this step's copies that earlier answers have returned. A step is repeated if its copies do not fit
-   * into one answer.
+   * How many of the messages found in this part of the log were already returned. If they do not all fit into one
+   * answer, the next query searches the same part again and skips this many.
    */
   readonly skipped: number
-  /** The messages for which the publisher's own frame has not been found yet. */
+  /** The ids of the sought messages whose publisher's frame has not been found in the log yet. */
   readonly ids: readonly MessageId[]
-  /** The other sought messages. Further copies of them can only be in backfill frames. */
+  /**
+   * The ids of the sought messages whose publisher's frame is no longer searched for. Further copies of these messages
+   * can only be in backfill frames.
+   */
   readonly backfilledIds: readonly MessageId[]
 }
 
 type LocateQuery = Pick<Query, 'name' | 'messages' | 'withBodies' | 'after' | 'unread'>
 
 /**
- * Returns the messages that were found, or undefined if there is no such queue. Throws MeshError Validation or
- * LimitExceeded.
+ * Answers the query `locate`: returns the queue's messages with the given ids, or undefined if there is no such queue.
+ * Throws MeshError Validation or LimitExceeded.
  */
 export async function locateMessages(
   source: MessageSource,
@@ -107,7 +112,10 @@ function isAt({ handle }: QueuedCopy, { index, position }: Candidate): boolean {
   return handle.index === index && handle.position === position
 }
 
-/** Resolves the references to distinct ids of messages that the cluster may have. */
+/**
+ * Returns the initial state of a search. The query names messages by id or by dedup id. Both are resolved to distinct
+ * message ids, leaving out those that the cluster has certainly never applied.
+ */
 async function begin(
   { machine, clock }: MessageSource,
   name: string,
@@ -125,7 +133,7 @@ async function begin(
       throw new MeshError('LimitExceeded', message)
     }
   }
-  // A short queue is scanned at once, since it refers to fewer entries than a binary search may read.
+  // Skip the binary search of the log for a short queue, which refers to fewer entries than that search may read.
   const { ready = 0, delayed = 0, unsettled = 0 } = machine.queues.get(name) ?? {}
   return {
     from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
@@ -137,14 +145,17 @@ async function begin(
 }
 
 /**
- * The result of one step: the candidates that it found, the log index at which the scan continues, and the messages
- * whose publisher's frame may still come later in the log.
+ * The result of searching one part of the log: the positions at which sought messages were found, the log index at
+ * which the scan continues, and the messages whose publisher's frame may still come later in the log.
  */
 type Step = Pick<Progress, 'from' | 'ids'> & { readonly candidates: readonly Candidate[] }
 
 async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise<Step> {
   const candidates: Candidate[] = []
-  /** Messages that are sought together were often published together. */
+  /**
+   * The frames from the last binary search. They are tried first for the next id, since messages that are sought
+   * together were often published together.
+   */
   let frames: readonly SentFrame[] = []
   for (const id of ids.toSorted((a, b) => a.session - b.session || a.sequence - b.sequence)) {
     const isIt = (sent: SentFrame) => sent.session === id.session && has(sent, id.sequence)

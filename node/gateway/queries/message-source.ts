@@ -6,7 +6,7 @@ import type { Machine } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import type { PartitionReader } from './partition-reader.ts'
 
-/** The time budget of one query, milliseconds. */
+/** How long one query may search for messages before it answers with a cursor to continue from, in milliseconds. */
 export const SEARCH_MS = 1_000
 
 /** The components from which the queries about single messages read. */

@@ -25,17 +25,21 @@ import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
-/** The limits of one answer. A larger message gets an answer of its own. */
+/** The most bytes and messages in one answer to a read of a stream. A larger message gets an answer of its own. */
 export const PAGE_BYTES_MAX = 512 * 1024
 export const PAGE_MESSAGES_MAX = 4_096
 
-/** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
+/**
+ * How long a read of a stream waits for a log entry that is fetched from a peer. The wait is limited because the entry
+ * may never come: the peers may have sealed its messages into a segment, and dropped the entry.
+ */
 const ENTRY_WAIT_MS = 2_000
 /**
- * A message is copied out of its log entry if the entry is more than this many times larger than the message's range.
+ * A message that is read from the log is copied if its entry is more than this many times larger than the messages read
+ * from it. Otherwise the answer would keep a large, mostly unused entry in memory.
  */
 const SPARSE_FACTOR = 32
-/** The most ranges of the log that one step of `readPinned` reads. */
+/** The most ranges of messages that `readPinned` reads from the log in one batch. */
 const RANGES_PER_READ = 1_024
 const NO_BYTES = new Uint8Array(0)
 
@@ -50,17 +54,17 @@ export interface PartitionReaderOptions {
 type Plan = Pick<ReadPlan, 'ranges' | 'sealed'>
 
 interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges'> {
-  /** The first record that was read from a segment. */
+  /** The first stored range of messages that the read got from a segment. Undefined if it read from the log. */
   readonly record?: StoredRange | undefined
   /** Set if the read stopped at messages that this node does not have. */
   readonly missing?: OffsetRange
-  /** Whether no other member has the missing messages either. */
+  /** True if no other member has the messages either that this node lacks (`missing`), so they cannot be fetched. */
   readonly isLost?: boolean
 }
 
 export class PartitionReader {
   readonly #options: PartitionReaderOptions
-  /** The entries that are being read or fetched, so that repeated queries share one wait. */
+  /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
   /**
    * For each stream, the callbacks of its waiting readers. If a callback gets `isOver`, its reader must stop waiting
@@ -72,7 +76,10 @@ export class PartitionReader {
     this.#options = options
   }
 
-  /** Reads the next messages of one partition. Rejects like `readPlanned`, and with NotFound or OffsetGone. */
+  /**
+   * Reads the next messages of one partition. Rejects with NotFound if the stream is gone, with OffsetGone if the
+   * offset was removed, and with Overloaded while this node fetches the first message from a peer.
+   */
   read({ stream, streamId, partition, offset, end, bytesMax, withAborted }: PartitionRead): Promise<PartitionPage> {
     const most = Math.min(bytesMax, PAGE_BYTES_MAX)
     const plan = () => {
@@ -99,15 +106,16 @@ export class PartitionReader {
       ? this.#sealed(plan.sealed, bytesMax)
       : this.#logged(plan.ranges))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
-    // The missing messages may have been sealed or removed during the read. Then a new plan begins elsewhere.
+    // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
+    // and retry if the new plan begins elsewhere.
     if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax)
     if (!isLost) throw messagesMissingError(stream)
     return { ...page, plan, lost: missing }
   }
 
   /**
-   * Reads all of these messages from the log. The caller has pinned them, since the state may no longer have them.
-   * `onBytes` gets the size of each message, and may throw to end the read.
+   * Reads all of these messages from the log. The state may no longer refer to them, so the caller must have pinned
+   * them against log compaction. `onBytes` gets the size of each message, and may throw to end the read.
    */
   async readPinned(ranges: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]> {
     const messages: Uint8Array[] = []
@@ -125,14 +133,18 @@ export class PartitionReader {
     return messages
   }
 
-  /** Yields the stored ranges that cover the offsets from `first` to `end` (exclusive) of a pinned segment. */
+  /**
+   * Yields the stored ranges of messages at the offsets `first` to `end` (exclusive) of a stream segment. The caller
+   * must have pinned the segment, so that its file is not deleted meanwhile.
+   */
   async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange> {
     const size = segment.bytes / (segment.next - segment.first)
     for (let offset = first; offset < end; ) {
       const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
       const read = await this.#options.segments().read(segment, offset, bytes, end - offset)
       if (!('ranges' in read)) {
-        // A node that is short of disk space deletes the files of removed segments even if they are pinned.
+        // The pages are missing. If the segment has left the state, that is no damage: a node that is short of disk
+        // space deletes the files of removed segments even while a read has them pinned.
         const isKept = this.#options.replica.machine.streams.segments().some(({ name }) => name === segment.name)
         if (!isKept) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
         throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
@@ -169,7 +181,7 @@ export class PartitionReader {
     for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
   }
 
-  /** Ends all waits. */
+  /** Ends the long polls of all readers that wait for new messages in a stream. */
   stop(): void {
     for (const name of [...this.#waiting.keys()]) this.wake(name, true)
   }

@@ -7,9 +7,9 @@ import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
 
-/** The maximum number of messages of one answer. */
+/** The most messages in one answer to the query `peek`. */
 export const PEEK_MESSAGES_MAX = 100
-/** The maximum number of bytes of messages in one answer. A larger message is alone in its answer. */
+/** The most bytes of messages in one answer to `peek`, `list` or `locate`. A larger message is alone in its answer. */
 export const PEEK_BYTES_MAX = 1024 * 1024
 
 /** Reads the peeked messages from the log. A message that left the queue meanwhile may be missing. */
@@ -32,7 +32,7 @@ export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Pr
   return messages
 }
 
-/** Reads the errors with which a message became a dead letter. */
+/** Converts dead-letter records to the form that clients receive, and reads their handler errors from the log. */
 export async function readDeadLetterRecords(
   bodies: BodyReader,
   deaths: readonly DeadLetterRecord[],

@@ -15,20 +15,24 @@ export class QueryPermissions {
     this.#machine = machine
   }
 
-  /** Throws MeshError Forbidden. A query that is not named here needs the permission `observe`. */
+  /**
+   * Throws MeshError Forbidden, or Precondition for another session's exclusive queue, unless the user may run the
+   * query. A query that has no case here needs the permission `observe`.
+   */
   check({ what, name = '', origin }: Query): void {
     const session = this.#session
     switch (what) {
-      // Every client needs the machine version. The method `status` removes what the user may not see.
+      // The query `cluster` needs no permission, since every client needs the machine version from it. The method
+      // `status` removes the rest of the answer if the user may not see it.
       case 'cluster':
         return
-      // `isRouted` needs no permission, since a publish that requires a matching queue reveals the same.
+      // `isRouted` needs no permission, since a publish with `requireQueue` also reveals whether a topic is bound.
       case 'isRouted':
         return
       // `schedules` needs no permission, since its answer is filtered by the schedules' owners.
       case 'schedules':
         return
-      // Only a user who can set a schedule may make the node search the calendar.
+      // Computing a cron rule's next due times costs CPU time, so only a user who can set a schedule may ask for it.
       case 'nextRuns':
         if (!session.may('queues') && !session.may('admin')) session.require('publish')
         return
@@ -37,7 +41,8 @@ export class QueryPermissions {
       case 'dryRun':
         if (!session.may('queues')) session.require('manage')
         return
-      // The following listings need no permission, since their answers are filtered by the user's permissions.
+      // These queries need the permission `observe`, or `queues` for any name. Their answers are then filtered by the
+      // user's permissions.
       case 'queues':
       case 'streams':
       case 'consumerGroups':
@@ -46,7 +51,7 @@ export class QueryPermissions {
       case 'find':
         if (!session.may('queues')) session.require('observe')
         return
-      // A publisher to an exchange queries whether the exchange routes by headers.
+      // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers.
       case 'exchange':
         if (!session.may('publish', name) && !this.seesExchange(name)) session.require('queues', name)
         return
@@ -81,7 +86,7 @@ export class QueryPermissions {
       case 'storeKeys':
         return session.require('queues', name)
       case 'hashPassword':
-        // Each user may change its own password.
+        // Any logged-in user may have a password hashed, since each user may change its own password.
         if (session.user.kind !== 'user') session.require('admin')
         return
       case 'backup':

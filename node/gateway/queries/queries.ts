@@ -53,7 +53,7 @@ import { findUnread, withStreams } from './unread/find.ts'
 import { listUnread } from './unread/scan.ts'
 import { userQuery } from './users.ts'
 
-/** The maximum number of bytes of an answer, except for pages and for the queries in `LARGE_ANSWERS`. */
+/** The most bytes in the answer to a query, except for paginated listings and the queries in `LARGE_ANSWERS`. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
 const LARGE_ANSWERS: readonly Query['what'][] = [
@@ -67,27 +67,33 @@ const LARGE_ANSWERS: readonly Query['what'][] = [
   'definitions',
 ]
 /**
- * The estimated size of a page of `queues` or `exchanges`. A page has at least one row, so it may be as large as the
- * LARGE_ANSWERS.
+ * A page of the listings `queues`, `exchanges` and `consumerGroups` ends before its estimated size exceeds this. A page
+ * has at least one row, so a single large row can make it larger.
  */
 const PAGE_BYTES_MAX = 1024 * 1024
-/** The maximum number of consumers of one answer. */
+/** The most consumers in one answer to the query `consumers`. */
 const CONSUMERS_MAX = 1_000
-/** The minimum number of bytes that the field names take in the row of one queue. */
+/** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
 const STATS_BYTES_MIN = 100
-/** The minimum number of bytes that the field names take in one row of the answer to `route`. */
+/** A lower bound for the encoded field names of one route or binding. Used to estimate the size of an answer. */
 const ROUTE_BYTES_MIN = 20
 
-/** The source of /status. */
+/** Provides the node's status, as served at `/status`, for the query `cluster`. */
 export interface StatusReport {
   status(): unknown
 }
 
-/** Serves backups and exports of definitions. The class `NodeCore` implements it. */
+/** Serves backups and exports of definitions. The class `BackupSource` implements it. */
 export interface BackupProvider {
-  /** Rejects with Forbidden if the user may not have a backup. */
+  /**
+   * Returns the part of a backup at the cursor `place`, or the first part. Rejects with Forbidden if the user may not
+   * take a backup.
+   */
   part(user: User, place: BackupCursor | undefined): Promise<BackupPart>
-  /** Throws Forbidden if the user may not export definitions. `after` is the last queue of the previous answer. */
+  /**
+   * Returns the next page of the exported definitions. `after` is the last queue of the previous page. Throws Forbidden
+   * if the user may not export definitions.
+   */
   definitions(user: User, after: string): Definitions
 }
 
@@ -198,7 +204,10 @@ export class Queries implements QueryHandler {
     })
   }
 
-  /** Calls `done` at once, or when the wait of a long poll is over. That wait may advance the query's cursor. */
+  /**
+   * Calls `done` when the query can be answered: at once, or for a long poll when its wait is over. For a read of a
+   * stream, `done` gets the query with its cursor advanced past the messages that the reader skips.
+   */
   #whenDue(query: Query, done: (due: Query, outcome?: JobOutcome) => void): void {
     const { name = '', cursor, waitMs } = query
     if (cursor !== undefined) this.streams.whenReadable(name, cursor, (unseen) => done({ ...query, cursor: unseen }))
@@ -216,7 +225,10 @@ export class Queries implements QueryHandler {
     return permissions
   }
 
-  /** Selects the messages that the query asks for and that its user may read. Throws as `#permissionsFor` does. */
+  /**
+   * Returns the filter for the dead letters that the query asks for (by origin and reason) and that its user may read.
+   * Throws if the user lacks the permission for the query.
+   */
   #filterFor(session: ClientSession, query: Query): DeadLetterFilter {
     const { name = '', origin, reason } = query
     const permissions = this.#permissionsFor(session, query)
@@ -307,7 +319,10 @@ export class Queries implements QueryHandler {
     return reading
   }
 
-  /** Returns the bytes of the answer. An unexpected error closes the client's socket and does not end the process. */
+  /**
+   * Sends the query's answer, or the MeshError that `read` throws, and returns the size of the answer in bytes. Any
+   * other error closes the client's socket; only a violated invariant is rethrown.
+   */
   #answerNow(session: ClientSession, query: Query, read: () => unknown): number {
     if (!session.socket.open) return 0
     try {
@@ -416,8 +431,8 @@ function isPaged({ what, after }: Query): boolean {
 }
 
 /**
- * Returns one page if the query asks for pages, and otherwise all rows. Without pages, throws as soon as the rows
- * exceed the size limit of an answer.
+ * Builds the answer of a listing such as `queues`: one page if the query has an `after` cursor, and otherwise all rows.
+ * Without a cursor, it throws as soon as the rows exceed the size limit of an answer.
  */
 function listOf(listed: Iterable<Listed>, query: Query): unknown {
   const rows: Listed['row'][] = []
@@ -469,7 +484,7 @@ function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { n
   }
 }
 
-/** The total length of the strings in a row. */
+/** Returns the total length of a binding's string fields, to estimate its size in an answer. */
 function lengthOf(row: ExchangeSource | ExchangeTarget): number {
   return Object.values(row).reduce<number>((sum, text) => sum + text.length, 0)
 }

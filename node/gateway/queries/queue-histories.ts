@@ -6,11 +6,11 @@ import type { HistoryRow } from '../../../wire/frames/session.ts'
 import type { Machine, QueueView } from '../../machine/index.ts'
 import { type Counters, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
 
-/** The maximum number of queues with a history. A full history takes about 20 KB. */
+/** The most queues for which the node keeps a history of rates and depths. A full history takes about 20 KB. */
 export const QUEUE_HISTORIES_MAX = 250
 
 interface Sample {
-  /** Monotonic time, milliseconds. */
+  /** When the sample was taken, in milliseconds of the monotonic clock. */
   readonly atMs: number
   readonly counters: Counters
   readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
@@ -25,12 +25,18 @@ interface History {
 }
 
 export class QueueHistories {
-  /** By the id of the queue, so a queue that is declared again starts a new history. */
+  /** The rate histories by queue id and not by name, so a queue that is deleted and declared again starts a new one. */
   readonly #histories = new Map<number, History>()
-  /** The queues whose histories were unused at the last sample. A queue with traffic may replace one of them. */
+  /**
+   * The ids of the queues that, at the last sample, had neither traffic nor queries for `HISTORY_MS`. Their rate
+   * histories may be evicted for a queue with traffic.
+   */
   #unused: number[] = []
 
-  /** Called for every queue at each sample. Starts its history if there is room. */
+  /**
+   * Called for every queue at each sample. Starts a rate history for the queue if the limit on histories allows it. A
+   * queue with traffic may evict an unused history for that.
+   */
   offer(queue: QueueView, hasTraffic: boolean, nowMs: number): void {
     const known = this.#histories.get(queue.id)
     if (known !== undefined) {
@@ -45,7 +51,8 @@ export class QueueHistories {
   }
 
   /**
-   * Adds a row to each history. `machine` is undefined for an idle interval, whose row repeats the last queue depths.
+   * Appends the rates and depths since the last sample to each queue's history. `machine` is undefined if the node was
+   * idle; the new row then repeats the last depths.
    */
   record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
     this.#unused = []

@@ -20,7 +20,7 @@ export interface RateHistoryOptions {
   readonly connections: () => number
 }
 
-/** One sample of the counters. */
+/** One reading of the message counters and queue depths. Rates are computed from two consecutive readings. */
 interface Sample {
   readonly atMs: number
   readonly appliedIndex: number
@@ -49,11 +49,12 @@ export class RateHistory {
     this.#sampleIn(SAMPLE_MS)
   }
 
-  /** The history of the whole cluster, oldest row first. */
+  /** The message rates and queue depths of the whole cluster, one row for each sampling interval, oldest first. */
   get rows(): readonly HistoryRow[] {
     const last = this.#last
     if (last === undefined || !this.#isIdle) return this.#rows
-    // Some entries have no effect that would wake the sampler, for example when a delay ends.
+    // Sampling is paused, and resumes on any effect of an entry. But some entries have no effect, for example when a
+    // delay ends. So resume here if an entry was applied since the last sample.
     if (last.appliedIndex !== this.#options.replica.machine.appliedIndex) {
       this.wake()
       return this.#rows
@@ -61,7 +62,7 @@ export class RateHistory {
     return [...this.#rows, this.#rowOf(last, { ...last, atMs: this.#options.clock.now() })]
   }
 
-  /** Returns the history of one queue, oldest row first. */
+  /** Returns the rates and depths of one queue, one row for each sampling interval, oldest first. */
   rowsOf(queue: QueueView): readonly HistoryRow[] {
     const { clock, replica, wallNow } = this.#options
     if (this.#last?.appliedIndex !== replica.machine.appliedIndex) this.wake()
@@ -73,13 +74,13 @@ export class RateHistory {
     return this.#rates === undefined ? undefined : (this.#rates.get(queue) ?? zeroRates)
   }
 
-  /** Resumes sampling. Called when the machine has applied an entry. */
+  /** Resumes the sampling of message rates if it has paused because no entries were applied. */
   wake(): void {
     if (!this.#isIdle) return
     this.#isIdle = false
     const last = this.#last
     if (last !== undefined) {
-      // Record the idle period up to now.
+      // Add one row with zero rates for the time in which sampling was paused.
       this.#last = { ...last, atMs: this.#options.clock.now() }
       this.#keep(last, this.#last)
     }
@@ -127,7 +128,8 @@ export class RateHistory {
   }
 
   /**
-   * Adds the row for the interval between two samples to all histories. `machine` is undefined for an idle interval.
+   * Appends the rates between two samples to the cluster's history and to those of single queues. `machine` is
+   * undefined if the node was idle in that interval.
    */
   #keep(before: Sample, after: Sample, machine?: Machine): void {
     const row = this.#rowOf(before, after)
@@ -185,8 +187,8 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
 }
 
 /**
- * Dead letters are counted by `traffic`, because the machine's totals do not distinguish them from other messages that
- * enter a queue.
+ * Returns the cluster's message counters for a sample. Dead letters are counted by `traffic`, because the machine's
+ * totals do not distinguish them from other messages that enter a queue.
  */
 function countersOf({ totals }: Machine, traffic: RateHistoryOptions['traffic']): Counters {
   const { published, delivered, acked, rejected } = totals

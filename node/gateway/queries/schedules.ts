@@ -1,4 +1,4 @@
-/** Answers `schedules` and `nextRuns`. */
+/** Answers the queries `schedules`, which lists schedules, and `nextRuns`, which computes the due times of a rule. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import type { ScheduleInfo, SchedulePage, ScheduleProblem } from '../../../wire/model/schedule.ts'
@@ -8,10 +8,10 @@ import type { ClientSession } from '../client-session.ts'
 
 /** The maximum number of schedules in one answer. */
 const SCHEDULES_MAX = 500
-/** The maximum number of due times in one answer. */
+/** The most due times that the query `nextRuns` computes for a schedule's rule. */
 const NEXT_RUNS_MAX = 20
 
-/** Lists the user's own schedules, or all schedules if the user has the permission `observe`. */
+/** Lists one page of the user's own schedules, or of all schedules if the user has `observe` or `manage`. */
 export function listSchedules(machine: Machine, session: ClientSession, query: Query, nowMs: number): SchedulePage {
   const { name = '', after = '', max = SCHEDULES_MAX } = query
   const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
@@ -45,8 +45,8 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
 }
 
 /**
- * The state machine does not evaluate rules, so it reports a schedule with an unreadable rule only as late. This
- * function finds the real cause.
+ * Returns why the schedule cannot run, if there is a reason. The state machine does not evaluate cron rules, so it
+ * reports a schedule with an unreadable rule only as late. This function finds the real cause.
  */
 function problemOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const problem = machine.schedules.problemOf(schedule, nowMs)
@@ -55,14 +55,14 @@ function problemOf(machine: Machine, schedule: Schedule, nowMs: number): Schedul
 }
 
 /**
- * Returns the next due time. The leader computes it shortly after a rule is set. For a client that asks before then,
- * this node computes it.
+ * Returns the schedule's next due time. The leader stores that time shortly after the schedule is set. Until it has,
+ * this node computes the time from the rule.
  */
 function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
   return isPlanned ? dueMs : (Calendar.of(definition)?.next(dueMs) ?? Number.POSITIVE_INFINITY)
 }
 
-/** Throws MeshError Validation if the rule is invalid or never due. */
+/** Returns the next due times of a schedule's rule. Throws MeshError Validation if the rule is invalid or never due. */
 export function nextRuns({ rule = {}, max = 1 }: Query, nowMs: number): number[] {
   const calendar = new Calendar(rule)
   const times = [calendar.next(nowMs)]

@@ -50,7 +50,7 @@ export class StreamReads {
     for (const found of this.#machine.streams.findTime(name, wallMs)!) {
       offsets.push(typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs))
     }
-    // The stream may have been trimmed, grown or replaced during the search.
+    // The stream may have changed during the search by time. Search again if it was replaced or got more partitions.
     const now = this.#machine.streams.info(name)
     if (now?.identity !== info.identity || now.partitions.length !== offsets.length) return this.infoAt(name, wallMs)
     return { ...now, offsetsAtTime: offsets.map((offset, number) => Math.max(offset, now.partitions[number]!.first)) }
@@ -65,8 +65,8 @@ export class StreamReads {
     const isReadable = () => {
       const plan = this.#machine.streams.planRead(name, unseen, 1, 1)
       if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
-      // Continue the next search where this one ended. This also pins the start of a reader that asked for the oldest
-      // offset, so that it misses no message that arrives now.
+      // Keep the offsets that this check has reached, so that the next check continues there. That also turns a start
+      // at "the oldest offset" into a number, so that the reader misses no message that arrives now.
       if (plan.searched !== undefined || plan.ranges.length === 0) unseen = { ...cursor, offsets: plan.offsets }
       if (plan.ranges.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
@@ -134,7 +134,7 @@ export class StreamReads {
     const source = { machine, reader: this.#reader }
     const last = keyEnd ?? machine.streams.lastOffsetOf(name, key)
     const chain = await readChain(source, { stream: name, key, from, end, last })
-    // During the read, the stream may have been replaced, or its messages sealed or removed.
+    // Plan the read again, to detect that the stream was replaced or trimmed while the key's messages were read.
     const now = this.#plan(name, cursor)
     if ('earlier' in chain) return { offsets, ranges: [], messages: [], earlier: chain.earlier }
     if ('lostUntil' in chain) return gapAt(offsets, [0, from, Math.min(chain.lostUntil, end) - from])
@@ -160,7 +160,7 @@ function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
   return { offsets, ranges: [], messages: [], gap }
 }
 
-/** Encodes a page for the SDK. */
+/** Encodes the messages of a stream read as one deliver frame, the form in which the SDK receives them. */
 export function encodePage({ messages, ...page }: CursorPage): StreamPage {
   return messages.length === 0 ? page : { ...page, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
 }

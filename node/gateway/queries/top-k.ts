@@ -16,7 +16,7 @@ export class TopK<T> {
     this.#isBefore = isBefore
   }
 
-  /** How many rows the whole list has. */
+  /** How many rows were offered, including those that are not on the selected page. */
   get total(): number {
     return this.#total
   }

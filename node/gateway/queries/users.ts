@@ -1,6 +1,7 @@
 /**
- * Queries about users. Two of them compute hashes on the node, since browsers cannot and the state machine must not. So
- * a password is sent to one node only, over the socket on which clients log in, and never reaches the log.
+ * Answers the queries about users and their credentials. `hashPassword` and `digestToken` compute hashes on the node,
+ * since browsers cannot and the state machine must not. So a password is sent to one node only, over the socket on
+ * which clients log in, and never reaches the log.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query, UserInfo } from '../../../wire/frames/session.ts'
@@ -8,7 +9,7 @@ import type { Access } from '../../auth/access.ts'
 import type { Machine } from '../../machine/index.ts'
 
 const SECRET_CHARS_MAX = 1_024
-/** Token guesses are not throttled, so tokens must be long. */
+/** The minimum length of a user's token. Tokens must be long, because logins with wrong tokens are not throttled. */
 const TOKEN_CHARS_MIN = 16
 
 /** Returns the function that answers the query, or undefined if the query is not about users. */

@@ -48,7 +48,10 @@ export class RedisGateway {
     }
   }
 
-  /** Is called when the machine has applied the session's pipeline. */
+  /**
+   * Called when the machine has applied a session's Redis pipeline. Pins the messages that the result refers to, and
+   * keeps the result for the adapter if it waits for it (`resultOf`).
+   */
   deliver(session: number, result: PipelineResult): void {
     this.pins.add(session, result)
     if (this.#expected.has(session)) this.#expected.set(session, result)

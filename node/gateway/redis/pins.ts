@@ -1,6 +1,7 @@
 /**
- * Keeps the messages of results on disk until their replies have been built. A result has only the positions of its
- * messages, and the same log entry or the next one may remove these messages from the state.
+ * Keeps the messages that the results of Redis commands refer to on disk, until the replies have been built. A result
+ * has only the positions of its messages, and the same log entry or the next one may remove these messages from the
+ * state.
  */
 import type { LogRange, PipelineResult, Result } from '../../../wire/redis/results.ts'
 import { LiveMessages, type StreamSegment } from '../../machine/index.ts'
@@ -13,7 +14,10 @@ export class Pins {
     this.#results.set(session, [])
   }
 
-  /** Pins the messages of the result. This has an effect only between `begin` and `end` for the session. */
+  /**
+   * Keeps the messages of a Redis pipeline's result on disk until `end` is called for the session. Does nothing unless
+   * `begin` was called for the session.
+   */
   add(session: number, result: PipelineResult): void {
     this.#results.get(session)?.push(result)
   }

@@ -1,6 +1,6 @@
 /**
- * Reads entries and their ids from the segments of streams, and looks up the ids that the machine needs for a
- * transaction.
+ * Reads Redis stream entries and their ids from segment files. The state machine cannot read those files, so this also
+ * looks up the ids and offsets of sealed entries that it needs to apply a Redis transaction.
  */
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
@@ -12,18 +12,18 @@ import type { PartitionReader } from '../queries/partition-reader.ts'
 
 const READ_BYTES_MAX = 512 * 1024
 /**
- * Each step of the binary search reads this many bytes for each id that it looks for, since one large read is cheaper
- * than many small ones.
+ * Each step of the binary search for Redis entry ids in a segment reads this many bytes for each id that it looks for,
+ * since one large read is cheaper than many small ones.
  */
 const SEARCH_BYTES_PER_ID = 1024
 /**
- * The size of the cache of offsets. Clients usually continue after the last id that they have read, or delete the
- * entries that they have read, so the cache saves most searches.
+ * The most Redis entry ids whose stream offsets are cached. Clients usually continue after the last id that they have
+ * read, or delete the entries that they have read, so the cache saves most searches.
  */
 const REMEMBERED_MAX = 65_536
 /**
- * A transaction gets this many more ids than it needs, since other consumers may advance the group before it is
- * applied.
+ * A Redis transaction that reads sealed entries is sent with this many more entry ids than it needs now, since other
+ * consumers may advance the Redis group before the transaction is applied.
  */
 const EXTRA_IDS = 64
 /**
@@ -36,7 +36,7 @@ const BYTES_MAX = 2 * limits.returnedBytesMax
 export class SealedReads {
   readonly #segments: () => SegmentReader
   readonly #reader: PartitionReader
-  /** The cached offsets, by stream and entry id. The oldest come first. */
+  /** The cached offsets of Redis stream entries, by stream and entry id, in the order in which they were cached. */
   readonly #offsets = new Map<string, number>()
   /** The total size of the entries in each range of ids that was given to a transaction. */
   readonly #bytes = new WeakMap<IdRange, number>()
@@ -60,8 +60,9 @@ export class SealedReads {
   }
 
   /**
-   * Returns `known` extended by the offsets or ids that `need` asks for. Each further `attempt` doubles the number of
-   * ids.
+   * Looks up in the segments what the state machine lacked to apply a Redis transaction (`need`): the offsets of given
+   * entry ids, or the ids from a given offset on. Returns `known` with these added. Each further `attempt` doubles the
+   * number of ids.
    */
   async meet(need: Need, segments: readonly StreamSegment[], known: SealedIds, attempt: number): Promise<SealedIds> {
     if ('ids' in need) {
@@ -145,7 +146,8 @@ export class SealedReads {
   }
 
   #remember(segment: StreamSegment, id: bigint, offset: number): void {
-    // A full cache drops its older half at once, which is cheaper than finding the first key of a Map again and again.
+    // When the cache of offsets is full, drop its older half at once. Evicting single keys is slower, because it must
+    // find the first key of the Map each time.
     if (this.#offsets.size >= REMEMBERED_MAX) {
       for (const key of [...this.#offsets.keys()].slice(0, REMEMBERED_MAX / 2)) this.#offsets.delete(key)
     }

@@ -1,7 +1,7 @@
 /**
- * Applies control frames, each with one sequenced command of a client. A command is applied once, under its sequence,
- * and always has an outcome: a rejection, a result, or plain success. Only plain success is not retained. The commands
- * themselves are in commands/.
+ * Applies control frames, each with one command of a client. A command has a sequence number, so it is applied once
+ * even if it is resent. It always has an outcome: a rejection, a result, or plain success. The session retains
+ * rejections and results until the client has seen them. The commands themselves are in commands/.
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
@@ -33,8 +33,8 @@ export function applyControl(
   forgetSeen(context.state, session, logHeader.seen(view, at))
   const expected = session.lastSequence + 1
   if (sequence < expected) {
-    // A duplicate gets the retained outcome, or plain success. The outcome is sent even if the client has seen it,
-    // since the sender's node waits for an effect of each frame.
+    // The command was applied before, so send its retained outcome, or plain success if none is retained. It is sent
+    // even if the client has seen it, since the sender's node waits for an effect of each frame.
     sendOutcome(context, to, session.outcomes.get(sequence) ?? { sequence })
     return
   }
@@ -44,8 +44,8 @@ export function applyControl(
     return
   }
   session.lastSequence = sequence
-  // Before the command runs, apply length limits and TTLs of 0 to the messages that earlier frames of this entry have
-  // enqueued.
+  // Messages that earlier frames of this entry have enqueued may exceed a queue's length limit or have a TTL of 0.
+  // Enforce both now, so that the command does not see messages that are about to be dropped.
   settleArrivals(context)
   const command = commandOf(context, fields.type)
   const report = auditOf(context, session, to, fields)

@@ -13,8 +13,8 @@ import type { Backfill } from '../entry/backfill-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 
 /**
- * Stores the copy in the stream. If the frame has no copy, or the copy exceeds the stream's limits for keys, the
- * default dead-letter queue gets the message.
+ * Appends the copy of a dead letter that a backfill frame carries to its dead-letter stream. If the frame has no copy,
+ * or the copy exceeds the stream's limits for keys, the default dead-letter queue gets the message instead.
  */
 export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, copy: PublishFrame | undefined): void {
   const { state } = context

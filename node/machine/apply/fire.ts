@@ -32,8 +32,9 @@ function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: S
 }
 
 /**
- * Returns the schedule with a new due time, without running it. The due time goes back only if it was computed from an
- * earlier time, as after the clock was set back, and never to a time for which the schedule has run already.
+ * Returns the schedule with the new due time that the leader proposes, without running it, or undefined if that time is
+ * invalid. The due time goes back only if the leader computed it from an earlier time, as after the clock was set back,
+ * and never to a time for which the schedule has run already.
  */
 function move(schedule: Schedule, { nextMs, scheduledForMs: fromMs }: Firing): Schedule | undefined {
   const isValid = nextMs > schedule.dueMs || (fromMs < schedule.fromMs && nextMs > schedule.firedMs)
@@ -58,7 +59,8 @@ function run(
   const routed = routeOfSchedule(state, schedule)
   context.routing -= routed.cost ?? 0
   if (!('code' in routed)) {
-    // The leader expected the run to be skipped, and sent no message. It will propose the run again with the message.
+    // The schedule's message can be routed, but the leader expected otherwise and left it out of the frame. Ignore the
+    // frame: the leader will propose the run again with the message.
     if (published === undefined) return undefined
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined

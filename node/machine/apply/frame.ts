@@ -18,7 +18,7 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
   const at = entry.start(context.frame)
   const length = entry.end(context.frame) - at
   const kind = logHeader.kind(view, at)
-  // Batches and pipelines always have an extended header, and publish frames may have one.
+  // Kafka batches and Redis pipelines always have an extended header, and ordinary publish frames may have one.
   const isExtended = context.state.rules.hasExtendedFrames && publishHeader.isExtended(view, at)
   const isOurs =
     logHeader.group(view, at) === group && (logHeader.version(view, at) === LOG_FRAME_VERSION || isExtended)

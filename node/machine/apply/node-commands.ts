@@ -1,6 +1,7 @@
 /**
- * Applies node frames: the nodes' commands about sessions and time (entry/node-command.ts). An invalid command has no
- * effect, except that an identifiable requester of an attachment gets a rejection.
+ * Applies node frames, which carry the commands that nodes issue about sessions and time (entry/node-command.ts). An
+ * invalid command has no effect. Only an invalid request to open or attach a session is answered with a rejection,
+ * provided that it names the requesting boot and its nonce.
  */
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -36,7 +37,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   advertise,
   nodeLost,
   ...protocolNodeCommands,
-  // Only the timestamp of the command's entry matters, and that has been applied already.
+  // `advance` only moves machine time forward, which the entry's timestamp has done before its frames are applied.
   advance: () => {},
 }
 
@@ -122,7 +123,7 @@ function advertise({ state }: ApplyContext, fields: Fields): void {
   const { node, bootId } = fields
   const boot = state.boots.get(node)
   if (boot?.bootId !== bootId) return
-  // The command proves that the node is alive, so its boot no longer counts as lost.
+  // Advertising an address proves that the node is alive, so its boot no longer counts as lost.
   boot.lost = false
   state.endpoints.advertise({ protocol, node, bootId, address })
 }
@@ -150,7 +151,7 @@ function isUser(value: Value): value is string {
   return value === '' || (typeof value === 'string' && loginNameProblem('user', value) === undefined)
 }
 
-/** An integer that is exact and not negative. */
+/** Whether the value is a non-negative safe integer. */
 function isNumber(value: Value): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }

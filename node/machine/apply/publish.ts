@@ -1,7 +1,7 @@
 /**
  * Applies publish frames. This is the machine's hot path: its cost grows with the number of frames and of ranges of
- * messages with the same topic. Each entry has a routing budget for its ranges. When a frame exhausts it, the remaining
- * messages are not applied. Their sender sees a gap, and sends them again.
+ * messages with the same topic. Each entry has a budget for routing work. When a frame exhausts it, the remaining
+ * messages are not applied. The effect `gap` reports that, and they are sent again.
  */
 
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
@@ -52,8 +52,9 @@ import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
 /**
- * Applies each message of a frame separately. A repeated message is skipped, and a message with an invalid topic is
- * rejected. Every other message goes to all queues and streams that are bound to its topic.
+ * Applies a frame with messages. Kafka batches, Redis pipelines and transactions are passed to their own code. In any
+ * other frame each message is applied separately: a repeated one is skipped, one with an invalid topic is rejected, and
+ * every other one goes to all queues and streams that are bound to its topic.
  */
 export function applyPublish(
   context: ApplyContext,
@@ -136,8 +137,9 @@ export function applyRefusedPublish(
 }
 
 /**
- * Resends the outcomes of messages that were applied before, applies the others, and confirms them. `apply` returns the
- * number of the first message that it did not apply. `count` is undefined if the frame cannot be decoded.
+ * Handles the sequence numbers of a publish frame: resends the outcomes of messages that were applied before, calls
+ * `apply` for the others, and confirms them. `apply` returns the number of the first message that it did not apply.
+ * `count` is undefined if the frame cannot be decoded, which rejects the frame.
  */
 function processFrame(
   context: ApplyContext,
@@ -178,7 +180,10 @@ function repeatOutcomes(context: ApplyContext, session: Session, to: Attachment,
   }
 }
 
-/** Applies the messages from number `from` on. Returns the number of the first one that was not applied. */
+/**
+ * Routes and stores the messages of an ordinary publish frame, from message number `from` on. Returns the number of the
+ * first one that was not applied, for example because the entry's routing budget is used up.
+ */
 function publishFrom(
   context: ApplyContext,
   session: Session,
@@ -330,8 +335,8 @@ function publishFast(
 }
 
 /**
- * Rejects messages `from` to `end` while the session has capacity for their outcomes. Returns the number of the first
- * one that was not rejected.
+ * Rejects the frame's messages `from` to `end` (exclusive), as long as the session may retain further outcomes. Returns
+ * the number of the first message that was not rejected.
  */
 function reject(
   context: ApplyContext,

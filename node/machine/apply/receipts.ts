@@ -1,6 +1,7 @@
 /**
- * Tells senders where their messages are: the offsets of appends, or positions in the log. A session retains few
- * outcomes, so one outcome covers all consecutive messages of a frame that got consecutive offsets in one partition.
+ * Tells publishers where their messages were stored: at which stream offsets, or at which positions in the log. A
+ * session may retain only a limited number of outcomes, so one outcome covers all consecutive messages of a frame that
+ * got consecutive offsets in one partition.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -33,7 +34,8 @@ export function reportOffsets(
     last.stream === stream &&
     last.first + last.result.count === first &&
     last.result.partition === partition
-  // Extend the last outcome in place. It has not been sent yet, since effects are performed after the entry.
+  // If these messages directly follow those of the last outcome in the same partition, extend that outcome in place. It
+  // has not been sent yet, since effects are performed after the entry.
   if (isContinued) last.result.count += count
   else {
     const result = { partition, offset, count }

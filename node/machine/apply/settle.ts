@@ -1,7 +1,7 @@
 /**
- * Applies settle frames. They need no sequence, since each item names a consumer and its delivery numbers. A repeated
- * item finds nothing open, and a late one can never settle a redelivery (trap 40). Deliveries that are not open are
- * reported to the client as stale.
+ * Applies settle frames, with which consumers acknowledge, return or extend deliveries. These frames need no sequence
+ * number, since each item names a consumer and its delivery numbers. A repeated item finds nothing open, and a late one
+ * can never settle a redelivery (trap 40). Deliveries that are not open are reported to the client as stale.
  *
  * The work depends on the number of unacked deliveries, and not on the length of the ranges in the frame.
  */
@@ -45,8 +45,8 @@ export function applySettle(
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
     const read = readSettleItem(view, at, i)
-    // An item names its error text by a number within the frame. Ignore a number that is too high, since it would refer
-    // to a job report or into another frame.
+    // A settlement names its error text by a number within the frame. Treat a number that is too high as no error,
+    // since it would refer to a job report or into another frame.
     const item = hasResults && read.error >= REPORTS_AT ? { ...read, error: 0 } : read
     const consumer = session.consumers.get(item.consumer)
     if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
@@ -72,14 +72,14 @@ export function applySettle(
 }
 
 /**
- * Returns the machine time at which the consumer got the first delivery of the range, or 0 if that delivery is not
- * open.
+ * Returns the machine time at which the consumer got the first delivery that a settle item names, or 0 if that delivery
+ * is no longer in flight.
  */
 function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
   if (row >= open.endRow || !open.isOpen(row)) return 0
-  // The row that was found may belong to a later delivery than the one named, because a checkpoint does not keep the
-  // rows of settled deliveries.
+  // If the named delivery is already settled, the search may have found a later one, because a checkpoint does not keep
+  // the rows of settled deliveries. Ignore that one, so that all replicas get the same result.
   return rules.timesNamedDelivery && open.deliveryAt(row) !== firstDelivery ? 0 : open.startAt(row)
 }
 
@@ -88,7 +88,7 @@ function earlier(a: number, b: number): number {
   return a === 0 || b === 0 ? a + b : Math.min(a, b)
 }
 
-/** Whether the item has a valid delivery number and a known outcome. */
+/** Whether an item of a settle frame has a valid delivery number, and an outcome that this consumer may use. */
 function isSettle({ rules }: State, { reportsStarts }: Consumer, item: ReadSettleItem): boolean {
   const lastOutcome = SettleOutcome[reportsStarts ? 'resumed' : rules.countsFailures ? 'kept' : 'extended']
   const isKnown = item.outcome <= lastOutcome || (item.outcome === SettleOutcome.reported && rules.hasResults)

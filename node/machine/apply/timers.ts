@@ -1,7 +1,7 @@
 /**
- * The rule for each kind of timer. An entry runs the timers that are due by its timestamp, up to its work budget.
+ * The handler for each kind of timer. An entry runs the timers that are due by its timestamp, up to its work budget.
  *
- * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows.
+ * A handler reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows.
  * It is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else
  * in a later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own
  * queue.
@@ -37,8 +37,8 @@ const rules: TimerRules = {
   lease(context, { session }) {
     const untilMs = keptUntilMs(context.state, session)
     if (untilMs <= context.state.timeMs) {
-      // First expire the deliveries that the client asked to keep while detached, so that their timeout counts as a
-      // failure although the session ends at the same moment.
+      // The session's lease has ended. Before closing the session, expire the deliveries that the client asked to keep
+      // while disconnected, so that their timeout counts as a failure although the session ends at the same moment.
       for (const consumer of session.consumers.values()) if (consumer.kept.size > 0) expireDeliveries(context, consumer)
       return closeSession(context, session, 'expired')
     }
@@ -97,7 +97,7 @@ export function runDueTimers(context: ApplyContext): void {
 /** Runs the due timers of one clock in the order of time, kind and id, until the entry's budget is used up. */
 function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): void {
   const isShared = isWorkShared(context.state)
-  /** Timers that have run and have work left. */
+  /** The timers that have run in this entry and have work left. They run again when no other timer is due. */
   const unfinished = new Deque<Timer<Due>>()
   while (context.work > 0) {
     const first = timers.first
@@ -105,7 +105,7 @@ function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): v
     const timer = isDue ? first : unfinished.first
     if (timer === undefined) return
     if (!isDue) unfinished.shift()
-    // A timer that ran in between may have stopped this one, by deleting its subject.
+    // Skip an unfinished timer that was stopped meanwhile, as when another timer has deleted its queue.
     if (timer.slot < 0) continue
     context.work -= 1 + run(context, timer.due, isShared ? Math.min(context.work, TIMER_WORK_MAX) : context.work)
     if (!isShared || timer.atMs > nowMs) continue
@@ -126,7 +126,10 @@ function run<T extends Due['type']>(context: ApplyContext, due: DueOf<T>, most: 
   return rules[due.type](context, due, most)
 }
 
-/** Ends the delay of messages whose time has come. */
+/**
+ * Makes the queue's delayed messages ready once they are due, and routes the dead letters that waited for routing
+ * budget. Handles at most `most` messages, and returns the work done.
+ */
 function releaseDelayed(context: ApplyContext, queue: Queue, most: number): number {
   const { state } = context
   const { backlog } = queue
@@ -175,9 +178,9 @@ function expireMessages(context: ApplyContext, queue: Queue, most: number): numb
 }
 
 /**
- * Ends the receives that have timed out without a message. That no message is available is certain only when all
- * pending requeues and dispatches are done. If they are not, a later entry ends the receives. `postponedGroups` counts
- * the dirty queues that are stream groups with a postponed refill; these delay only their own receives.
+ * Ends the receives that have timed out without a message. They may be told that the queue is empty only when no
+ * requeue or dispatch is pending; otherwise a later entry ends them. `postponedGroups` is the number of stream groups
+ * that await dispatch only because their refill was postponed. These delay only their own receives.
  */
 export function endWaits(context: ApplyContext, postponedGroups: number): void {
   const { state } = context
@@ -215,8 +218,8 @@ export function endWaits(context: ApplyContext, postponedGroups: number): void {
  */
 function awaitsBackfill(state: State, { queue, timedOutMs }: Consumer, dueMs: number): boolean {
   const { group, backlog, active } = queue
-  // Do not wait while a single active consumer has deliveries. Backfills may be waiting for it, and it would get their
-  // messages anyway.
+  // The receive does not wait for a backfill if the queue's single active consumer has messages in flight. The backfill
+  // may be waiting for that consumer, which would get the new messages anyway.
   if (group === undefined || backlog.hasNext || (active?.open.size ?? 0) > 0) return false
   const sinceMs = Math.max(Math.min(timedOutMs, dueMs), group.cursor.backfilledMs)
   return state.timeMs < sinceMs + BACKFILL_STALL_MS && isBehind(state, group)

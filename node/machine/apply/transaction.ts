@@ -1,7 +1,7 @@
 /**
- * Applies transactions: publish frames that also acknowledge or reject deliveries. The whole transaction is validated first,
- * counting its own additions. Then it is applied atomically in this entry. A rejected transaction has one outcome, at
- * its first sequence, and uses up all of its sequences.
+ * Applies transactions: publish frames that also acknowledge or reject deliveries. The whole transaction is validated
+ * first, with its own messages counted toward the limits. Then it is applied atomically in this entry. A rejected
+ * transaction has one outcome, at its first sequence number, and uses up all of its sequence numbers.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -42,7 +42,10 @@ interface Validated {
   readonly original: FirstMessage | undefined
 }
 
-/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
+/**
+ * Applies a transaction atomically, or rejects it as a whole. Returns the number of the first message that was not
+ * processed: the frame's count, or `from` if the transaction must wait and be sent again.
+ */
 export function applyTransaction(
   context: ApplyContext,
   session: Session,
@@ -56,7 +59,8 @@ export function applyTransaction(
   if (from === count || context.routing <= 0) return from
   const messages = from > 0 ? inParts : (problemWith(session, acks) ?? validate(context, session, frame, acks))
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
-  // Only the position of the first message is reported, since those of the others follow from it.
+  // If the session wants to know where its messages are in the log, report only the position of the transaction's first
+  // message, since those of the others follow from it.
   const isReported = session.reportsPositions && messages[0]?.attributes?.dedupId !== undefined
   const outcomes = messages.filter((message, i) => message?.original !== undefined || (isReported && i === 0)).length
   if (!canRetainOutcome(state, session, outcomes)) return from
@@ -77,7 +81,8 @@ export function applyTransaction(
       retainOutcome(context, session, to, { sequence, result: { ...duplicateOf(original), ...position } })
     }
   }
-  // Dead letters come last, since their order keys follow those of the frame's messages (backlog/order-key.ts).
+  // Settle the rejected deliveries last, since their dead letters get order keys that follow those of the frame's
+  // messages (backlog/order-key.ts).
   for (const ack of acks) if (ack.rejected !== undefined) settle(ack)
   return count
 }
@@ -89,7 +94,7 @@ function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleIt
   return { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0, error }
 }
 
-/** Returns why the deliveries cannot be acknowledged together. */
+/** Returns a rejection if the transaction names a delivery twice, or one that is no longer in flight. */
 function problemWith(session: Session, acks: readonly ReadDeliveryAck[]): Rejection | undefined {
   const named = new Set<string>()
   for (const { consumer: id, delivery } of acks) {

@@ -33,12 +33,12 @@ import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 import { SqsDeadLetters } from './sqs-dead-letters.ts'
 
-/** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
+/** A snapshot of a queue's backlog, for a checkpoint. Its lists can be read only once, and are undefined if empty. */
 export interface CapturedBacklog extends CapturedUnkeyed {
   readonly keyed: CapturedKeyed | undefined
 }
 
-/** A copy of a backlog without the lists of its keys. */
+/** The part of a backlog's snapshot that has everything but the ready messages with a key. */
 export interface CapturedUnkeyed extends CapturedDelayed {
   /** The ready messages without a key. The list of ordinary messages with the default priority comes first. */
   readonly lists: readonly CapturedList[]
@@ -56,7 +56,7 @@ export interface CapturedDelayed {
   readonly scheduled: SortedMessages | undefined
 }
 
-/** A queue's TTL counts from when a message was enqueued, or from `sinceMs` if that is later. */
+/** The TTL setting of a queue. It counts from when a message was enqueued, or from `sinceMs` if that is later. */
 export interface QueueTtl {
   readonly ttlMs: number
   /** The machine time since which the queue has had a TTL without a break. */
@@ -68,13 +68,16 @@ export class Backlog {
   readonly #defaultLevel = new PriorityLevel(defaults.priority)
   /** Messages without a key, by priority. The highest comes first. */
   readonly #levels: PriorityLevel[] = [this.#defaultLevel]
-  /** The entries of `#levels`, indexed by priority. Empty while only the default level exists. */
+  /** The priority levels other than the default one, indexed by priority. */
   readonly #byPriority: PriorityLevel[] = []
-  /** Number of messages in all levels but the default one. */
+  /** The number of ready messages without a key whose priority is not the default one. */
   #inOtherLevels = 0
-  /** Created on the first lookup of the oldest message or the next expiry among several levels. */
+  /** Orders the priority levels by their oldest message and by their next expiry. Created when first needed. */
   #levelOrder: PriorityLevelOrder | undefined
-  /** The TTL of the queue, unless it is stored in the messages' metadata. Undefined: there is none. */
+  /**
+   * The queue's TTL setting. Undefined if it has none, and before machine version 5, which stores the TTL in each
+   * message's metadata instead.
+   */
   #ttl: QueueTtl | undefined
   /** The messages that have a key, in one list for each key. Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
@@ -88,9 +91,7 @@ export class Backlog {
   #turns = 0
   /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
   readonly #possiblePoison = new PriorityLevel(defaults.priority)
-  /**
-   * Messages that were requeued with a delay. The delay is not over, or the timer has not yet processed the message.
-   */
+  /** Messages that were requeued with a delay, such as a retry backoff. A timer makes them ready when they are due. */
   readonly #delayed = new SortedMessages()
   /** Messages that were published with a delay. They are appended to the queue when it is over. */
   readonly #pending = new SortedMessages()
@@ -102,7 +103,9 @@ export class Backlog {
     return this.ready + this.#possiblePoison.length + this.delayed
   }
 
-  /** Number of messages that wait for a consumer, or for earlier messages with their key. */
+  /**
+   * The number of messages that wait for a consumer or for earlier ones with their key, without possible poison ones.
+   */
   get ready(): number {
     if (this.#turns === 0) return this.#defaultLevel.length
     return this.#defaultLevel.length + this.#inOtherLevels + (this.#keyed?.length ?? 0)
@@ -114,14 +117,14 @@ export class Backlog {
     return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
   }
 
-  /** Whether an SQS receive that ignores the order of keys could get a message with a key now. */
+  /** Whether a message with a key is available to an SQS receive that does not keep each key's messages in order. */
   get hasUnordered(): boolean {
     return (this.#keyed?.nextUnordered ?? this.#keyed?.firstMovedBack) !== undefined
   }
 
   /**
-   * Whether an SQS receive with `retriesKeys` could get a requeued message now, although later messages with the same
-   * key are still in flight.
+   * Whether a requeued message can be redelivered to an SQS receive that allows this (`retriesKeys`) while later
+   * messages with the same key are still in flight.
    */
   get hasRetry(): boolean {
     return this.#keyed?.nextRetry !== undefined
@@ -136,7 +139,7 @@ export class Backlog {
     return retry !== undefined && (free === undefined || isBefore(retry, free)) && precedes(retry, this.#firstLevel)
   }
 
-  /** The non-empty level with the highest priority. */
+  /** The highest priority level that has ready messages without a key. Undefined if there are no such messages. */
   get #firstLevel(): PriorityLevel | undefined {
     if (this.#inOtherLevels === 0) return this.#defaultLevel.length > 0 ? this.#defaultLevel : undefined
     for (const level of this.#levels) if (level.length > 0) return level
@@ -208,8 +211,8 @@ export class Backlog {
   }
 
   /**
-   * The ready message that arrived first. It differs from `oldest` only if that message was pushed to the front of the
-   * queue, ahead of earlier ones.
+   * The range with the ready message that arrived in the queue first. It differs from `oldest`, which goes by queue
+   * order, only if a later message was pushed to the front of the queue.
    */
   get #longestWaiting(): MessageRange | undefined {
     let longest = this.oldest
@@ -283,8 +286,8 @@ export class Backlog {
   }
 
   /**
-   * Appends messages. Unless they are being published into this queue, their order key comes from
-   * `ApplyContext.nextOrderKey`.
+   * Adds ready messages at the back of the queue. Messages that are not published directly into this queue, such as
+   * moved ones, must have an order key from `ApplyContext.nextOrderKey`.
    */
   append(range: MessageRange): void {
     this.#countBytes(range, 1)
@@ -328,13 +331,15 @@ export class Backlog {
     if (range.metadata?.isDead) this.#unrouted += range.count
   }
 
-  /** Holds messages that were published for a wall-clock time until they are due. */
+  /** Holds messages that were published for delivery at the wall-clock time `atMs`, until they are due. */
   schedule(range: MessageRange, atMs: number): void {
     this.#scheduled ??= new SortedMessages()
     this.#scheduled.push(atMs, range)
   }
 
-  /** Takes the first scheduled messages, at most `most`. There must be one. */
+  /**
+   * Removes and returns up to `most` of the messages that wait for a wall-clock time, earliest first. One must exist.
+   */
   takeScheduled(most: number): MessageRange {
     return takeForEnqueue(this.#scheduled!, most)
   }
@@ -345,7 +350,7 @@ export class Backlog {
    * so that the undone delivery does not cost the key its turn.
    */
   requeue(range: MessageRange, dueMs = 0, isUndone = false): void {
-    // The key of delayed messages stays busy until the delay is over.
+    // Messages that return after a delay keep blocking the later messages with their key until the delay is over.
     if (dueMs !== 0) this.#delayed.push(dueMs, range)
     else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(range)
     else {
@@ -362,8 +367,7 @@ export class Backlog {
   }
 
   /**
-   * Call it when messages that were taken for delivery have left the queue for good. They then no longer block the
-   * later messages with the same key.
+   * Unblocks the later messages with this key. Call it when `count` delivered messages have left the queue for good.
    */
   release(metadata: MessageMetadata | undefined, count: number): void {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
@@ -400,15 +404,18 @@ export class Backlog {
     return range
   }
 
-  /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
+  /**
+   * Removes and returns the next messages to deliver, by priority and round robin of keys: a range of at most `most`.
+   * `hasNext` must be true.
+   */
   take(most: number, nowMs: number): MessageRange {
     return this.#countBytes(this.#takeNext(most, nowMs), -1)
   }
 
   /**
-   * Like `take`, for an SQS receive, which gets messages that were moved back only after the others. With
-   * `ignoresKeyOrder` it also gets the messages of busy keys, and then `hasUnordered` may be true in place of
-   * `hasNext`.
+   * Removes and returns the next messages for an SQS receive, which gets repeatedly failed (moved-back) messages only
+   * after the others. With `ignoresKeyOrder` it also gets messages whose key has others in flight. `hasNext` must be
+   * true, or with `ignoresKeyOrder` `hasUnordered`.
    */
   takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRange {
     return this.#countBytes(this.#takeForSqsReceive(most, nowMs, ignoresKeyOrder), -1)
@@ -423,8 +430,9 @@ export class Backlog {
   }
 
   /**
-   * Takes the next ready message with the same key as `first`, which was just taken. Returns undefined if there is
-   * none, if the key's rate limit is reached, or if `isRetry` is set and the message would overtake one in flight.
+   * For an SQS receive that gets several messages of a key at once, takes the next ready message with the key of
+   * `first`, which was just taken. Returns undefined if there is none, if the key's rate limit is reached, or if
+   * `isRetry` is set and the message would overtake one in flight.
    */
   takeFollowing(first: MessageRange, nowMs: number, isRetry: boolean): MessageRange | undefined {
     const keyQueue = hasKey(first.metadata) ? this.#keyed!.readyKeyQueue(first.metadata!.key!) : undefined
@@ -480,8 +488,8 @@ export class Backlog {
   }
 
   /**
-   * Returns whichever has the older first message: `keyQueue`, or the priority level with the oldest message without a
-   * key.
+   * Returns the list that has the older first message: `keyQueue`, or the priority level with the oldest message
+   * without a key.
    */
   #oldestIn(keyQueue: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
     const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
@@ -515,7 +523,7 @@ export class Backlog {
     return this.#count(level!, isMovedNext ? level!.takeMovedBack() : level!.takeUnmoved(count), -1)
   }
 
-  /** Takes messages that expire next. There must be some. */
+  /** Removes and returns a range of at most `most` messages whose TTL ends next. Some message must have a TTL. */
   takeExpiring(most: number): MessageRange {
     if (this.#ttl !== undefined && this.#oldestExpiresMs <= this.#ownExpiresMs) {
       return this.#isPossiblePoisonOldest ? this.#released(this.takePossiblePoison()) : this.takeLongestWaiting(most)
@@ -549,7 +557,10 @@ export class Backlog {
     this.#keyed?.setRule(rule, nowMs)
   }
 
-  /** The cost of `clear` and `setRule`: the number of keys, plus the number of messages that may keep a key busy. */
+  /**
+   * The work that `clear` or `setRule` would count toward an entry's budget: the number of message keys in use, plus
+   * the possible poison messages and retrying messages, which may block a key.
+   */
   get keyRows(): number {
     const keys = this.#keyed?.size ?? 0
     return keys === 0 ? 0 : keys + this.#possiblePoison.length + this.#delayed.length
@@ -584,14 +595,17 @@ export class Backlog {
   }
 
   /**
-   * Returns the messages that are in the backlog now. The copy can be read later, whatever happens to the backlog. A
-   * long backlog takes no more time than a short one, but each key is visited.
+   * Returns a snapshot of the backlog that later changes do not affect. Messages are not copied, so the time that this
+   * takes grows only with the number of keys.
    */
   capture(): CapturedBacklog {
     return { ...this.captureUnkeyed(), keyed: this.#keyed?.capture() }
   }
 
-  /** Copies the lists of the keys, and yields after each key. The backlog must not change in between. */
+  /**
+   * Takes a snapshot of the ready messages that have a key, and yields after each key so that the caller can pause. The
+   * backlog must not change until it has finished.
+   */
   *captureKeyed(): Generator<undefined, CapturedKeyed | undefined> {
     return this.#keyed && (yield* this.#keyed.captureInSteps())
   }
@@ -601,7 +615,7 @@ export class Backlog {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
         level.capture(),
       ),
-      // Possible poison messages were all delivered before, so they are all in the `returned` part of their lists.
+      // Possible poison messages were all delivered before, so only the requeued part of their lists has any.
       possiblePoison: this.#possiblePoison.capture().flatMap(({ returned }) => returned ?? []),
       ...this.captureDelayed(),
     }
@@ -612,8 +626,9 @@ export class Backlog {
   }
 
   /**
-   * Finds a message in the lists that its handle names. If the caller removes a possible poison message or a message
-   * that waits for a retry, the message keeps its key busy until the caller calls `release` or `requeue`.
+   * Finds a message that is not in flight. `handle` says in which list it was last seen. If the caller removes a
+   * possible poison message or a message that waits for a retry, later messages with its key stay blocked until the
+   * caller calls `release` or `requeue`.
    */
   find(
     wanted: MessageRange,
@@ -649,8 +664,8 @@ export class Backlog {
   }
 
   /**
-   * The state of the round robin, for checkpoints: the last turn number that was assigned, and the priority levels,
-   * each of which has its own turn.
+   * The state of the round robin between message keys and priority levels, for checkpoints: the last turn number that
+   * was assigned, and the priority levels, each of which has its own turn.
    */
   get turns(): { readonly last: number; readonly levels: readonly PriorityLevel[] } {
     return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
@@ -661,7 +676,7 @@ export class Backlog {
     return this.#keyed?.keys ?? []
   }
 
-  /** Restores a key from a checkpoint. Its messages are restored later. */
+  /** Restores a message key's turn and rate limiter from a checkpoint. `restoreKeyed` adds its messages later. */
   restoreKey(key: string, turn: number, limiter: RateLimiter | undefined): void {
     this.#keys().addKey(key, turn, limiter)
   }
@@ -688,8 +703,8 @@ export class Backlog {
   }
 
   /**
-   * Updates `waitingBytes` and the indexes after messages have become ready (1) or stopped being ready (-1). Returns
-   * `range`.
+   * Updates `waitingBytes`, and the indexes of moved-back messages and SQS dead letters, after messages have become
+   * ready (`change` is 1) or stopped being ready (-1). Returns `range`.
    */
   #countBytes(range: MessageRange, change: 1 | -1): MessageRange {
     const { metadata } = range
@@ -703,7 +718,10 @@ export class Backlog {
     return range
   }
 
-  /** Updates the counts after messages were added to or removed from the level. */
+  /**
+   * Updates the message count and the order of the priority levels after `range` was added to the level (`change` is 1)
+   * or removed from it (-1). Returns `range`.
+   */
   #count(level: PriorityLevel, range: MessageRange, change: 1 | -1): MessageRange {
     if (level !== this.#defaultLevel) this.#inOtherLevels += change * range.count
     this.#levelOrder?.changed(level)
@@ -755,8 +773,8 @@ function earlierMovedBack(a: MessageRange | undefined, b: MessageRange | undefin
 }
 
 /**
- * Whether an SQS receive gets the moved-back message before `next`. It does if it has a higher priority, or has the
- * same priority and `next` was enqueued after the move.
+ * Whether an SQS receive gets the moved-back message before the ordinary message `next`. It does if it has a higher
+ * priority, or has the same priority and `next` was enqueued after the message was moved back.
  */
 function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolean {
   if (next === undefined) return true
@@ -765,19 +783,19 @@ function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolea
 }
 
 /**
- * Whether the key queue is served before the level, which has the messages without a key. If `first` is given, it
- * counts as the first message of the level.
+ * Whether the key's next message is delivered before that of the priority level, which has the messages without a key.
+ * Priority decides, and then the round-robin turn. If given, `first` is the level's next message.
  */
 function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
   if (level === undefined) return true
   if (keyQueue.priority !== level.priority) return keyQueue.priority > level.priority
-  // A priority level may hold dead letters that had this message key but are no longer ordered by it. So between two
-  // dead letters, the older one comes first, whatever the turns.
+  // The level may hold dead letters that have this message key but are not ordered by it. So that they are not
+  // overtaken, the older of two dead letters comes first, whatever the round-robin turns.
   const other = keyQueue.head.metadata!.isDead ? (first ?? level.first) : undefined
   return other?.metadata?.isDead ? byOrder(keyQueue.head, other) < 0 : keyQueue.turn <= level.turn
 }
 
-/** The priority level by which a ready message is delivered. */
+/** Returns the priority at which a ready message is delivered. Dead letters always have the default priority. */
 export function levelOf(metadata: MessageMetadata | undefined): number {
   return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
@@ -796,9 +814,9 @@ export function handleOf(range: MessageRange): MessageHandle {
 }
 
 /**
- * Takes delayed messages that are to be enqueued now. Messages with a key and dead letters are taken one at a time,
- * because each range with a key uses a turn when it is enqueued, each range of dead letters is routed once, and a
- * checkpoint splits ranges. With single messages, all replicas count the same turns and the same work.
+ * Takes due messages from a list of delayed ones, to enqueue them. Messages with a key and dead letters are taken one
+ * at a time: enqueuing a range of them uses one round-robin turn or one routing step, and a replica that was restored
+ * from a checkpoint has other range boundaries. With single messages, all replicas count the same.
  */
 function takeForEnqueue(messages: SortedMessages, most: number): MessageRange {
   const { metadata } = messages.first!

@@ -17,7 +17,7 @@ export interface DeadLetterCount {
 
 const PREFIX = 'dead'
 
-/** Returns the key of the list that holds a dead letter with this metadata. */
+/** Returns the name of the ready list for a dead letter, which is made of its source queue, reason and TTL. */
 export function deadLetterKey({ deaths, ttlMs }: MessageMetadata): string {
   return prefixOf(deaths[0]!.queue, deaths[0]!.reason) + ttlMs
 }
@@ -44,10 +44,13 @@ export class DeadLetterLists {
     return oldest
   }
 
-  /** Returns the name of the first source queue that sorts after `origin`. An empty `origin` gives the very first. */
+  /**
+   * Returns the next queue, in name order after `origin`, from which dead letters here came. An empty `origin` gives
+   * the first such queue.
+   */
   originAfter(origin: string): string | undefined {
-    // This string sorts after all list keys of `origin`, since reasons consist of letters, which sort before '~', and
-    // queue names contain no spaces.
+    // List keys have the form `dead QUEUE REASON TTL`. `after` sorts behind all keys of the queue `origin`, since
+    // reasons consist of letters, which sort before '~', and queue names contain no spaces.
     const after = origin === '' ? PREFIX : `${PREFIX} ${origin} ~`
     const [key = ''] = this.#all.flatMap((lists) => lists.keyAfter(after) ?? []).sort()
     const [prefix, next] = key.split(' ')

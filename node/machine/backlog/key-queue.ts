@@ -14,13 +14,13 @@ import { byOrder, type MessageRange } from './order-key.ts'
  */
 export class KeyQueue {
   readonly key: string
-  /** The main list of the key. It is this object, unless this object is the `movedBack` list of another. */
+  /** The key's main list: this object itself, unless this object holds the key's moved-back messages. */
   readonly owner: KeyQueue
-  /** The second list, with the ready messages that were moved back. Undefined if the key has none. */
+  /** A separate list of the key's ready messages that were moved back for SQS receives. Undefined if it has none. */
   movedBack: KeyQueue | undefined
   /**
-   * Among keys with the same priority, the lowest turn is served next. It is 0 after a delivery was undone, so that the
-   * key is served first.
+   * The key's place in the round robin: among keys with the same priority, the lowest turn is served next. It is 0
+   * after a message was returned through no fault of its own, so that the key is served first.
    */
   turn: number
   /**
@@ -29,26 +29,28 @@ export class KeyQueue {
    */
   busy = 0
   /**
-   * The in-flight messages of this key that SQS receives with `batchesKeys` (as from a FIFO queue) hold, in queue
-   * order. Undefined for most keys.
+   * The key's in-flight messages, in queue order, that are held by SQS receives which get several messages of a key at
+   * once (`batchesKeys`, as from a FIFO queue). Undefined for most keys.
    */
   batched: MessageRange[] | undefined
-  /** Undefined if no rate limit applies, or if the key has had no delivery within the window of the limit. */
+  /**
+   * The state of the key's rate limit. Undefined if the queue has none, or the key had no delivery within its window.
+   */
   limiter: RateLimiter | undefined
   /** Number of ready messages in this list. */
   length = 0
-  /** The first range of messages. Valid while `length` is above 0. */
+  /** The key's first range of ready messages. Valid only while `length` is above 0. */
   head!: MessageRange
   /** The priority of `head`, cached because it is read often. */
   priority = 0
-  /** The first and the last row in the `MessagePool` of the ranges after `head`. 0 if there are no such ranges. */
+  /** The key's ranges after `head` are a linked list in the `MessagePool`. These are its first and last row, or 0. */
   firstRow = 0
   lastRow = 0
   /** Whether the key is in the linked list of the round robin (key-round-robin.ts), and its neighbours there. */
   isInList = false
   before: KeyQueue | undefined
   after: KeyQueue | undefined
-  /** Positions in the heaps that may contain the key. -1: not in that heap. */
+  /** The key's index in each heap that orders key queues (by turn, age, expiry and so on), or -1 if it is not in it. */
   turnSlot = -1
   unorderedSlot = -1
   retrySlot = -1

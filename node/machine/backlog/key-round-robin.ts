@@ -17,7 +17,7 @@ export function isBefore(a: KeyQueue, b: KeyQueue): boolean {
 }
 
 export class KeyRoundRobin {
-  /** The ends of the doubly linked list. */
+  /** The ends of the doubly linked list of the keys that were added in round-robin order. */
   #first: KeyQueue | undefined
   #last: KeyQueue | undefined
   readonly #heap = new Heap<KeyQueue>(
@@ -37,7 +37,10 @@ export class KeyRoundRobin {
     return first === undefined || (next !== undefined && isBefore(next, first)) ? next : first
   }
 
-  /** Adds the key unless it is present. A key must be removed before its sort order changes. */
+  /**
+   * Adds the key to the round robin unless it is in it. Remove a key before its priority, turn or first message
+   * changes.
+   */
   put(keyQueue: KeyQueue): void {
     if (keyQueue.isInList || keyQueue.turnSlot >= 0) return
     const last = this.#last

@@ -25,19 +25,19 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /**
- * To find a message in the long list of one key, `#rowAt` samples the pool for a nearby starting point. It reads one
- * row in each range of this many rows.
+ * To find a message in the long list of one key, `#rowAt` looks for a nearby starting point. It reads one of every this
+ * many rows of the pool that stores the messages of all keys.
  */
 const SAMPLED_ROWS = 1024
 
-/** A copy of the messages with keys, key by key. It can be read once. */
+/** A snapshot of a queue's ready messages that have a key. `next` reads it once, key by key. */
 export class CapturedKeyed {
   readonly #pool: PoolView
   /** The first range of each key. `#firstRows` has the pool row of each key's second range, or 0. */
   readonly #heads: readonly MessageRange[]
   readonly #firstRows: readonly number[]
   #key = 0
-  /** The pool row of the next range. 0: the next range is the first one of a key. */
+  /** The reader's position: the pool row of the next range of messages, or 0 if that is the first range of a key. */
   #row = 0
   left: number
 
@@ -48,7 +48,7 @@ export class CapturedKeyed {
     this.left = messages
   }
 
-  /** Returns the next range. There must be one. */
+  /** Returns the snapshot's next range of messages, and advances past it. `left` must be above 0. */
   next(): MessageRange {
     const row = this.#row
     const range = row === 0 ? this.#heads[this.#key]! : this.#pool.rangeAt(row)
@@ -58,7 +58,10 @@ export class CapturedKeyed {
     return range
   }
 
-  /** Visits the ranges that pass the test, in the order of their storage. Yields after each `slice` rows. */
+  /**
+   * Calls `visit` for each range of messages that passes `test`, in storage order and not in queue order. Yields after
+   * each `slice` rows, so that the caller can pause.
+   */
   *visitAll(test: RowTest, visit: (range: MessageRange) => void, slice: number): Generator<undefined> {
     const [heads, pool] = [this.#heads, this.#pool]
     for (let first = 0; first < Math.max(heads.length, pool.end); first += slice) {
@@ -104,8 +107,8 @@ function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
 }
 
 /**
- * Whether a busy key may deliver its first ready message again: SQS receives with `batchesKeys` hold all its busy
- * messages, and all of them are later than the ready one.
+ * Whether the key's first ready message may be redelivered although the key has messages in flight. It may if all of
+ * those are later in the queue, and are held by SQS receives that get several messages of a key at once.
  */
 function hasRetry({ owner: { batched, busy }, head }: KeyQueue): boolean {
   return batched?.length === busy && byOrder(head, batched[0]!) < 0
@@ -128,7 +131,10 @@ export class KeyedMessages {
    * when such a receive first needs it.
    */
   #unordered: Heap<KeyQueue> | undefined
-  /** An index of the messages that were moved back. It uses `movedBackRank` in place of a due time to sort them. */
+  /**
+   * The messages that were moved back for SQS receives, by descending priority and then in the order of their moves.
+   * The list's due times hold that sort key (`movedBackRank`), and are no times.
+   */
   readonly #movedBack = new SortedMessages()
   /**
    * The keys whose requeued first message may be redelivered while SQS receives hold later messages of the key
@@ -152,11 +158,16 @@ export class KeyedMessages {
     },
     (a, b) => a.limiter!.checkMs < b.limiter!.checkMs || (a.limiter!.checkMs === b.limiter!.checkMs && a.key < b.key),
   )
-  /** The keys by the age of their first messages. Created on the first lookup of the oldest message. */
+  /**
+   * A heap of the keys, by the age of their first ready messages. Created on the first lookup of the oldest message.
+   */
   #byAge: Heap<KeyQueue> | undefined
-  /** The keys that are not busy, by the age of their first messages. Created when a move first needs it. */
+  /**
+   * A heap of the keys without blocking messages (in flight, retrying or possible poison), by the age of their first
+   * ready messages. Created when messages are first moved to another queue.
+   */
   #idleByAge: Heap<KeyQueue> | undefined
-  /** The keys whose first range has a TTL, by its expiry. */
+  /** A heap of the keys whose first range of messages has a TTL, ordered by when that range expires. */
   readonly #expiringHeads = new Heap<KeyQueue>(
     {
       of: ({ expirySlot }) => expirySlot,
@@ -167,7 +178,7 @@ export class KeyedMessages {
     (a, b) => expiresBefore(a.head, b.head),
   )
   readonly #expirySlots: number[] = []
-  /** The pool rows whose messages have a TTL, by their expiry. */
+  /** A heap of the pool rows (each key's ranges after its first) whose messages have a TTL, ordered by expiry. */
   readonly #expiringRows = new Heap<number>(
     {
       of: (row) => this.#expirySlots[row] ?? -1,
@@ -220,7 +231,7 @@ export class KeyedMessages {
     return this.#retries.first
   }
 
-  /** Number of keys in use. */
+  /** The number of keys that have ready messages, are busy, or have a rate limiter. */
   get size(): number {
     return this.#keys.size
   }
@@ -276,7 +287,10 @@ export class KeyedMessages {
     return this.#keys.values()
   }
 
-  /** Adds messages behind those of the same key. If the key had neither ready nor busy messages, it gets `turn`. */
+  /**
+   * Adds messages behind those of the same key. If the key had neither ready nor busy messages, `turn` becomes its
+   * position in the round robin.
+   */
   append(range: MessageRange, turn: number): void {
     const { key } = range.metadata!
     const known = this.#keys.get(key!)
@@ -394,7 +408,7 @@ export class KeyedMessages {
     }
   }
 
-  /** Removes the first message of the key, and those that follow it directly, at most `most`. */
+  /** Removes and returns the key's first ready messages, a range of at most `most`, without making the key busy. */
   drop(keyQueue: KeyQueue, most: number): MessageRange {
     const { head } = keyQueue
     const count = Math.min(head.count, most)
@@ -402,7 +416,7 @@ export class KeyedMessages {
     return partOf(head, 0, count)
   }
 
-  /** Takes messages that expire next, at most `most`. There must be some. */
+  /** Removes and returns a range of at most `most` messages whose TTL ends next. Some message must have a TTL. */
   takeExpiring(most: number): MessageRange {
     const keyQueue = this.#expiringHeads.first
     const row = this.#expiringRows.first
@@ -429,9 +443,10 @@ export class KeyedMessages {
   }
 
   /**
-   * Returns the first pool row of the key queue that `wanted` does not sort after, or 0 if there is none. A key may
-   * have millions of rows and has no index. So the search samples the pool, begins at the nearest sampled row of this
-   * key queue, and then passes about `SAMPLED_ROWS` rows. Replicas may sample different rows, but get the same result.
+   * Returns the pool row of this key that holds `wanted`, or else the key's first row after it, or 0 if there is none.
+   * A key may have millions of rows and has no index. So the search samples the pool, begins at the nearest sampled row
+   * of this key, and then passes about `SAMPLED_ROWS` rows. Replicas may sample different rows, but get the same
+   * result.
    */
   #rowAt(keyQueue: KeyQueue, wanted: MessageRange): number {
     const pool = this.#pool
@@ -455,7 +470,7 @@ export class KeyedMessages {
    */
   #removeInside(keyQueue: KeyQueue, row: number, whole: MessageRange, message: MessageRange): void {
     const rest = rangesAround(whole, message)
-    // Insert the remaining parts behind the range, and then remove the range as a whole.
+    // To cut one message out of a range, insert the parts around it behind the range, and then remove the whole range.
     for (const part of rest.toReversed()) this.#insert(keyQueue, part, row)
     this.#count(keyQueue, whole.count - 1)
     if (row === 0) this.#removeHead(keyQueue, whole.count)
@@ -505,7 +520,10 @@ export class KeyedMessages {
     }
   }
 
-  /** Returns a copy with the busy and rate-limited keys, and no messages. This object must not be used afterwards. */
+  /**
+   * For a purge: returns a replacement without ready messages, which keeps only the keys that are busy or have a rate
+   * limiter. This object must not be used afterwards.
+   */
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
     cleared.#rule = this.#rule
@@ -611,9 +629,11 @@ export class KeyedMessages {
     this.#count(keyQueue, range.count)
   }
 
-  /** Makes the range the first one of the key. */
+  /**
+   * Makes `head` the key's first range of messages, and updates the key's priority and its place in the expiry heap.
+   */
   #begin(keyQueue: KeyQueue, head: MessageRange): void {
-    // The order of the round robin depends on the first message, so the key must leave it before that changes.
+    // Remove the key from the round robin first, because its place there depends on its first message.
     this.#turns.remove(keyQueue)
     keyQueue.head = head
     keyQueue.priority = head.metadata!.priority
@@ -621,7 +641,10 @@ export class KeyedMessages {
     else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
   }
 
-  /** Puts the messages into the pool, behind the row `before`, or behind the first range if `before` is 0. */
+  /**
+   * Inserts messages into the key's list, behind the pool row `before`, or directly behind the key's first range if
+   * `before` is 0. Does not update the message counts.
+   */
   #insert(keyQueue: KeyQueue, range: MessageRange, before: number): void {
     const after = before === 0 ? keyQueue.firstRow : this.#pool.next(before)
     // To save memory, reuse the metadata object of the key's first range if it is equal, as it mostly is.
@@ -646,7 +669,7 @@ export class KeyedMessages {
     this.#count(keyQueue, -count)
   }
 
-  /** Removes the first messages of the row. */
+  /** Removes the first `count` messages of `range`, which is in this pool row, and frees the row if none is left. */
   #removeRow(keyQueue: KeyQueue, row: number, range: MessageRange, count: number): void {
     if (count < range.count) this.#pool.write(row, afterFirst(range, count))
     else this.#freeRow(keyQueue, row)
@@ -693,8 +716,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Removes both lists of a key from the heaps, since `front` may have changed from one list to the other. Drops the
-   * moved-back list if it is empty.
+   * Removes a key's main list and its moved-back list from the round robin and the heaps. Only the list with the older
+   * first message belongs there, and that may have changed. Drops the moved-back list if it is empty.
    */
   #leaveHeaps(keyQueue: KeyQueue, movedBack: KeyQueue): void {
     for (const list of [keyQueue, movedBack]) {

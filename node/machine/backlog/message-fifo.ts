@@ -19,22 +19,24 @@ import { isBehind, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
 
 /**
- * Each new block has twice as many rows as the one before, up to the largest size. So a quiet queue costs little, and a
- * backlog has few blocks.
+ * The rows of a list's first block of typed arrays. Each further block has twice as many, up to `BLOCK_ROWS_MAX`. So a
+ * quiet queue needs little memory, and a long backlog has few blocks.
  */
 const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
-/** An empty queue keeps its block for the next frame if the block has at most this many rows. */
+/**
+ * When the list becomes empty, it keeps its block of typed arrays for reuse if the block has at most this many rows.
+ */
 const BLOCK_ROWS_KEPT = 64
-/** How many numbers each row has in the column `times`. */
+/** The numbers that a block's column `times` stores for each range of messages: `ttlMs`, `expiresMs`, `enqueuedMs`. */
 const TIMES = 3
 
 interface Block {
   readonly indexes: Float64Array
-  /** Position of each range's first message. */
+  /** For each range of messages, the position of its first message in the log entry. */
   readonly positions: Uint32Array
   readonly counts: Uint32Array
-  /** Undefined while no message of the block has metadata or an explicit order key. */
+  /** The columns for metadata and explicit order keys. Undefined while no message of the block has either. */
   optional: OptionalColumns | undefined
   /**
    * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Ranges whose metadata differs only in these times
@@ -42,7 +44,7 @@ interface Block {
    * the times are those in the metadata.
    */
   times: Float64Array | undefined
-  /** The first row that is not written yet. */
+  /** The number of rows of the block that are written, and so the row for the next range of messages. */
   tail: number
   next: Block | undefined
   /**
@@ -55,7 +57,7 @@ interface Block {
 export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
-  /** The row of the first range that is left, in the first block. */
+  /** The row of the first block that holds the message at the front of the list. */
   #head = 0
   /** Number of messages that were already taken from the range in row `#head`. */
   #taken = 0
@@ -122,7 +124,7 @@ export class MessageFifo {
     return range && { range, remove: () => this.#remove(blocks[slot - 1], block!, row, range) }
   }
 
-  /** Returns the messages of the row that were not taken yet. */
+  /** Returns the range of messages in a row of the block, without those already taken from the front of the list. */
   #rangeAt(block: Block, row: number): MessageRange {
     const taken = block === this.#first && row === this.#head ? this.#taken : 0
     return rangeAt(block, row, taken, Number.POSITIVE_INFINITY)
@@ -161,8 +163,7 @@ export class MessageFifo {
   }
 
   /**
-   * Returns the messages that are in the list now. The copy can be read later, whatever happens to the list. No message
-   * is copied.
+   * Returns a snapshot of the list that later changes do not affect, or undefined if it is empty. Copies no message.
    */
   capture(): CapturedMessages | undefined {
     if (this.#length === 0) return undefined
@@ -171,7 +172,7 @@ export class MessageFifo {
     return new CapturedMessages(blocks, this.#head, this.#taken, this.#length)
   }
 
-  /** Advances to the next row after all messages of the first range were taken. */
+  /** Moves the front of the list to the next row, once all messages of the front row were taken. */
   #nextRow(block: Block): void {
     this.#taken = 0
     if (++this.#head < block.tail) return
@@ -210,7 +211,7 @@ function emptyBlock(rows: number): Block {
   }
 }
 
-/** Returns a full block with these ranges. */
+/** Returns a new block that holds exactly these ranges of messages, one in each row. */
 function blockOf(ranges: readonly MessageRange[]): Block {
   const block = emptyBlock(ranges.length)
   for (const range of ranges) writeRow(block, range)
@@ -227,8 +228,9 @@ function writeRow(block: Block, range: MessageRange): void {
 }
 
 /**
- * Returns the index of the block and the row of the first range for which `isPassed` is false. The search begins at row
- * `head` of the first block. If `isPassed` is true for all ranges, the index is `blocks.length`.
+ * Finds the first range of messages for which `isPassed` is false by binary search, and returns the index of its block
+ * and its row. The search begins at row `head` of the first block. If there is no such range, the index is
+ * `blocks.length`.
  */
 function seek(blocks: readonly Block[], head: number, isPassed: (range: MessageRange) => boolean): [number, number] {
   const isRowPassed = (block: Block, row: number) => isPassed(rangeAt(block, row, 0, Number.POSITIVE_INFINITY))
@@ -287,7 +289,7 @@ function rangeAt(block: Block, row: number, taken: number, most: number): Messag
   }
 }
 
-/** A captured list. It can be read once, from its first range to its last. */
+/** A snapshot of a `MessageFifo`, which shares its blocks. It can be read once, from the first message to the last. */
 export class CapturedMessages {
   readonly #blocks: readonly Block[]
   #slot = 0
@@ -319,14 +321,14 @@ export class CapturedMessages {
       const end = i === slot ? row : tail
       for (let each = i === 0 ? this.#row : 0; each < end; each++) this.#left -= counts[each]!
     }
-    // The last block may have got more messages since the capture.
+    // The subtraction may also have counted messages that were appended to the last block after the snapshot.
     this.#left = Math.max(0, this.#left)
     this.#slot = slot
     this.#row = row
     this.#taken = 0
   }
 
-  /** Returns the next range. There must be one. */
+  /** Returns the snapshot's next range of messages, and advances past it. `left` must be above 0. */
   next(): MessageRange {
     const block = this.#blocks[this.#slot]!
     const range = rangeAt(block, this.#row, this.#taken, this.#left)

@@ -12,25 +12,27 @@ import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import { byOrder, type MessageRange, publishedNumber } from './order-key.ts'
 import { messageIn } from './single-message.ts'
 
-/** The columns begin small, since most heaps have few messages or none. */
+/** The initial capacity of a heap in rows. It is small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
-/** The number of children of a row. */
+/** The number of children of each node in the heap. */
 const ARITY = 4
 
 /**
- * A row has three 64-bit numbers: the due time, the log index, and one that is used as two 32-bit words. They are
- * adjacent in memory, since they are read together.
+ * Each range of messages in the heap takes three 64-bit numbers: its due time, its log index, and one that is split
+ * into two 32-bit words. They are adjacent in memory, since they are read together.
  */
 const ROW_NUMBERS = 3
 const INDEX = 1
 /**
- * The last two words of a row have 32 bits each. One holds the first position, and the other the attempts and the
- * count.
+ * The size of a heap row in 32-bit words. Its last two words hold the position of the range's first message in its log
+ * entry (`POSITION`), and the range's attempts and message count (`COUNTS`).
  */
 const ROW_WORDS = 2 * ROW_NUMBERS
 const POSITION = 4
 const COUNTS = 5
-/** A range is part of one frame, so the number of its messages fits into these bits. */
+/**
+ * The low bits of the word `COUNTS`, which hold a range's message count. That fits, as a range is part of one frame.
+ */
 const COUNT_BITS = 16
 const COUNT_MASK = 2 ** COUNT_BITS - 1
 
@@ -41,9 +43,9 @@ export class MessageHeap {
   #numbers = NO_NUMBERS
   /** A view of the memory of `#numbers` as 32-bit words, for the position, attempts and count of each row. */
   #words = NO_WORDS
-  /** Undefined while no message has metadata or an explicit order key. */
+  /** The columns for metadata and explicit order keys. Undefined while no message has either. */
   #optional: OptionalColumns | undefined
-  /** True while the columns may be shared between a heap and its capture. They are copied before they change. */
+  /** True while the heap's arrays may be shared with a snapshot (`capture`). They are copied before they change. */
   #isShared = false
   #rowCount = 0
 
@@ -51,17 +53,19 @@ export class MessageHeap {
     return this.#rowCount
   }
 
-  /** Whether the columns have their minimum size. An empty heap of this size is kept for reuse. */
+  /**
+   * Whether the heap's arrays have not grown beyond their initial size. Such a heap is kept for reuse when it is empty.
+   */
   get isSmall(): boolean {
     return this.#numbers.length <= ROW_NUMBERS * ROWS_MIN
   }
 
-  /** The due time of the messages in the row. Row 0 has the first messages. */
+  /** Returns the due time of the messages in this row of the heap. Row 0 has the messages that are due first. */
   dueAt(row: number): number {
     return this.#numbers[ROW_NUMBERS * row]!
   }
 
-  /** The messages in the row, at most `most`. */
+  /** Returns the range of messages in this row of the heap, cut to its first `most` messages. */
   rangeAt(row: number, most = COUNT_MASK): MessageRange {
     const optional = this.#optional
     const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
@@ -77,7 +81,9 @@ export class MessageHeap {
     }
   }
 
-  /** Whether the messages in the row come before a range with this due time. */
+  /**
+   * Whether the messages in this heap row sort before `range`, which is due at `dueMs`: by due time, then queue order.
+   */
   comesBefore(row: number, dueMs: number, range: MessageRange): boolean {
     return (this.dueAt(row) - dueMs || byOrder(this.rangeAt(row), range)) < 0
   }
@@ -98,17 +104,18 @@ export class MessageHeap {
     this.#move(spare, row)
   }
 
-  /** Takes the first message, and those of the same row, at most `most` in all. The heap must not be empty. */
+  /** Removes and returns up to `most` messages of the range that is due first. The heap must not be empty. */
   take(most = COUNT_MASK): MessageRange {
     this.#own(this.#rowCount)
     const first = this.rangeAt(0, most)
-    // No other message has an order key between those of a range, so the rest of the range stays first.
+    // If only a part of the first range is taken, the rest stays at the top of the heap without sifting, since no other
+    // message sorts between the messages of one range.
     if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.rangeAt(0), most)
     else this.#removeFirstRow()
     return first
   }
 
-  /** Returns the row that has the message, or -1. */
+  /** Returns the row of the heap whose range contains the message `wanted`, or -1. Scans all rows. */
   rowOf(wanted: MessageRange): number {
     for (let row = 0; row < this.#rowCount; row++) {
       if (this.#numbers[ROW_NUMBERS * row + INDEX] !== wanted.index) continue
@@ -119,7 +126,7 @@ export class MessageHeap {
     return -1
   }
 
-  /** Removes all messages of the row. */
+  /** Removes the whole range of messages in this row from the heap. */
   removeRow(row: number): void {
     this.#own(this.#rowCount)
     // Move each ancestor of the row down by one level. That keeps the heap order and frees the first row.
@@ -129,7 +136,7 @@ export class MessageHeap {
     this.#removeFirstRow()
   }
 
-  /** Takes the first `rows` rows out, and returns them as a new heap. */
+  /** Removes the `rows` ranges of messages that are due first, and returns them as a new heap. */
   splitOff(rows: number): MessageHeap {
     const front = new MessageHeap()
     front.#own(rows + 1)
@@ -137,7 +144,7 @@ export class MessageHeap {
     return front
   }
 
-  /** Returns a heap with the same messages, which the caller may empty. */
+  /** Returns a copy-on-write snapshot of the heap. Taking messages out of it does not affect this heap. */
   capture(): MessageHeap {
     const copy = new MessageHeap()
     copy.#numbers = this.#numbers
@@ -170,7 +177,7 @@ export class MessageHeap {
     const difference = this.#orderIndexAt(row) - this.#orderIndexAt(other)
     if (difference !== 0) return difference > 0
     if (this.#optional !== undefined) return this.#numberAt(row) > this.#numberAt(other)
-    // Within one entry, the order numbers of published messages rise with their positions.
+    // No message has an explicit order key, so messages from the same log entry sort by their positions in it.
     return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
   }
 
@@ -186,7 +193,7 @@ export class MessageHeap {
     return publishedNumber(this.#words[ROW_WORDS * row + POSITION]!)
   }
 
-  /** Writes the range into the row, skipping its first `i` messages. */
+  /** Stores the range with its due time in this row of the heap, leaving out its first `i` messages. */
   #write(row: number, dueMs: number, range: MessageRange, i: number): void {
     this.#numbers[ROW_NUMBERS * row] = dueMs
     this.#numbers[ROW_NUMBERS * row + INDEX] = range.index

@@ -22,24 +22,32 @@ export interface ErrorLocation {
 export interface DeadLetterRecord
   extends Omit<DeadLetterNotice, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
   readonly error?: ErrorLocation
-  /** The destination by which the message first reached the queue. Undefined: its original destination. */
+  /**
+   * The destination (topic or exchange route) to which the message had been republished as a dead letter when it first
+   * reached this record's queue. Undefined if it came by the destination of its original publish.
+   */
   readonly from?: string
   /** The destination to which the dead letter was last republished. Undefined: it went to a queue without routing. */
   readonly to?: string
-  /** Set if the message was already a dead letter in this queue: the queue that it had come from. */
+  /** Set if the message was already a dead letter in this record's queue: the queue from which it had come there. */
   readonly origin?: string
-  /** Set if the queue was exclusive: the user of the session that owned it. Empty if that session had no user. */
+  /** Set if the message failed in an exclusive queue: the user whose session owned that queue, or empty for no user. */
   readonly owner?: string
-  /** Set if the queue was a Redis list that is deleted when it is empty: the end at which the list was pushed. */
+  /**
+   * Set if the message failed in a queue that a Redis push had created, which is deleted when it is empty: the end
+   * (left or right) at which that list was pushed. A redrive needs it to recreate the list.
+   */
   readonly pushedAt?: ListEnd
 }
 
 /**
- * Marks a message that came from another queue. Both numbers count from when the message was last published, rejected
- * or moved.
+ * Marks a message that came from another queue, and counts its dead-letter hops and copies. Both numbers count from
+ * when the message was last published, rejected by a consumer, or moved by an operator.
  */
 export interface Transfer {
-  /** Number of times that it was dead-lettered. Its latest dead-letter records describe these hops. */
+  /**
+   * How often the message was dead-lettered from queue to queue. Its latest dead-letter records describe these hops.
+   */
   readonly hops: number
   /** How far the message has fanned out: the product of the numbers of queues that each hop has reached. */
   readonly copies: number
@@ -60,7 +68,7 @@ export interface DeadLetterSource {
 }
 
 export interface MessageMetadata {
-  /** Number of failures since the message was enqueued. */
+  /** The number of failed deliveries since the message was enqueued in its current queue. */
   readonly failures: number
   /** The error of the last failure. Undefined if that failure had no error, and before machine version 5. */
   readonly lastError: ErrorLocation | undefined
@@ -68,14 +76,14 @@ export interface MessageMetadata {
   readonly crashCount: number
   /** The dead-letter records, newest first. */
   readonly deaths: readonly DeadLetterRecord[]
-  /** True while the message is in the queue in which it is a dead letter. */
+  /** True if the message came into its current queue as a dead letter. A redrive or a move normally resets it. */
   readonly isDead: boolean
   /**
    * The message's own TTL in milliseconds, or infinity. Before machine version 5 it is the queue's TTL if that is
    * shorter.
    */
   readonly ttlMs: number
-  /** The machine time at which `ttlMs` ends. */
+  /** The machine time at which the message's own TTL ends, or infinity. */
   readonly expiresMs: number
   /**
    * The machine time at which the message was enqueued. 0 if the queue had no TTL then, and before machine version 5.
@@ -90,7 +98,7 @@ export interface MessageMetadata {
   readonly key: string | undefined
   /** The priority level in its queue (state/priorities.ts). */
   readonly priority: number
-  /** The priority that the message was published with, if it cannot be derived from the level in `priority`. */
+  /** The priority that the publisher gave, if it cannot be derived from the queue's priority level in `priority`. */
   readonly given: number | undefined
   /**
    * The destination to which the message was published. Undefined unless its queue needs that to route dead letters.
@@ -107,8 +115,8 @@ export interface MessageMetadata {
    */
   readonly firstTakenMs: number
   /**
-   * The log index at which the message was moved back, or 0. SQS receives get the message only after those that were
-   * enqueued up to this index.
+   * The log index at which the message was moved to the back for SQS receives after repeated failures, or 0. Those
+   * receives get it only after the messages that were enqueued up to this index.
    */
   readonly movedBackAt: number
   /**
@@ -146,9 +154,11 @@ const none: MessageMetadata = {
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
 const KNOWN_FAILURES_MAX = 1000
-/** Shared metadata that has only a size. There are about a thousand rounded sizes. */
+/**
+ * Shared metadata objects for messages whose only metadata is their size, by rounded size (about a thousand values).
+ */
 const sized = new Map<number, MessageMetadata>()
-/** Sizes up to this one are stored exactly. Larger ones are rounded up to 7 significant bits. */
+/** Message sizes up to this many bytes are stored exactly. Larger ones are rounded up to 7 significant bits. */
 const SIZES = 2 ** 7
 
 export function withFailure(metadata = none, lastError?: ErrorLocation): MessageMetadata {
@@ -186,14 +196,17 @@ export function destinationOf({ deaths, sent }: MessageMetadata = none): string 
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
 }
 
-/** Prepends the record, merging it with an earlier one for the same queue and reason. */
+/**
+ * Returns the message's dead-letter records with `record` first. An earlier record for the same queue and reason is
+ * merged into it, and its count is raised.
+ */
 function withRecord(record: DeadLetterRecord, metadata: MessageMetadata): readonly DeadLetterRecord[] {
   const { deaths } = metadata
   const previous = deaths.find(({ queue, reason }) => queue === record.queue && reason === record.reason)
   if (previous === undefined) {
     const from = deaths.find(({ to }) => to !== undefined)?.to
     const first = { ...record, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
-    // At the limit, drop the oldest record, but never that of the message's very first dead-lettering.
+    // If the message has the most dead-letter records allowed, drop the oldest but that of its first dead-lettering.
     const others = deaths.length < DEAD_LETTER_RECORDS_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
     return [first, ...others]
   }
@@ -287,7 +300,10 @@ export function ordered(
   return byPriority[priority]
 }
 
-/** The metadata of a delayed or scheduled message that is enqueued now. */
+/**
+ * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority and destination
+ * are kept.
+ */
 export function freshMetadata(metadata = none): MessageMetadata | undefined {
   const { bytes, key, priority, given, sent } = metadata
   if (sent !== undefined) return { ...none, ...keptFields(metadata) }
@@ -330,7 +346,10 @@ export function withEnqueueTime(metadata = none, nowMs: number): MessageMetadata
   return withTimes(metadata, metadata.ttlMs, metadata.expiresMs, nowMs)
 }
 
-/** Returns the metadata with other times. It copies field by field, since a spread takes several times as long. */
+/**
+ * Returns a copy of the metadata with this TTL, expiry and enqueue time. It copies field by field, since a spread takes
+ * several times as long.
+ */
 export function withTimes(
   metadata: MessageMetadata,
   ttlMs: number,
@@ -384,14 +403,14 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   return shared
 }
 
-/** Compares by value. The result must not depend on object identity, which differs between replicas. */
+/** Whether two messages have equal metadata. Compares by value, since object identity differs between replicas. */
 export function isSameMetadata(a: MessageMetadata | undefined, b: MessageMetadata | undefined): boolean {
   if (a === b) return true
   if (a === undefined || b === undefined) return false
   return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.enqueuedMs === b.enqueuedMs && isSameButForTimes(a, b)
 }
 
-/** Compares by value, ignoring `ttlMs`, `expiresMs` and `enqueuedMs`. */
+/** Whether two messages have equal metadata, apart from `ttlMs`, `expiresMs` and `enqueuedMs`. */
 export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boolean {
   if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority || a.firstTakenMs !== b.firstTakenMs)

@@ -48,11 +48,11 @@ export type RowTest = (index: number, orderIndex: number, priority: number) => b
 export interface PoolView {
   rangeAt(row: number): MessageRange
   next(row: number): number
-  /** All rows that are in use come before this one. */
+  /** An upper bound for scans of the pool: all rows that hold messages have a lower number. */
   readonly end: number
   /**
-   * Whether the row is in use and its messages pass the test. All messages in the pool have metadata, so a row without
-   * it is free.
+   * Whether this pool row holds messages that pass `test`. All messages in the pool have metadata, so a row without
+   * metadata is free.
    */
   passes(row: number, test: RowTest): boolean
 }
@@ -61,7 +61,7 @@ export class MessagePool implements PoolView {
   readonly #pages: PoolPage[]
   /** The first row of the free list, or 0. Each free row links to the next one. */
   #free = 0
-  /** The first row that was never used. */
+  /** The lowest row of the pool that was never used. It is allocated next if no freed row is available. */
   #end: number
 
   constructor(pages: PoolPage[] = [], end = 1) {
@@ -104,7 +104,7 @@ export class MessagePool implements PoolView {
     return this.#pages[row >>> PAGE_BITS]!.previous[row & AT_MASK]!
   }
 
-  /** Puts the messages into a free row, which has no neighbours yet. */
+  /** Stores a range of messages in a free row of the pool, and returns that row. The caller must then `link` it. */
   add(range: MessageRange): number {
     const row = this.#free === 0 ? this.#end++ : this.#free
     if (this.#free !== 0) this.#free = this.next(row)
@@ -112,7 +112,7 @@ export class MessagePool implements PoolView {
     return row
   }
 
-  /** Replaces the messages of the row. */
+  /** Stores a range of messages in this row of the pool. The row's links to its neighbours stay as they are. */
   write(row: number, range: MessageRange): void {
     const page = this.#writable(row)
     const at = row & AT_MASK
@@ -123,13 +123,13 @@ export class MessagePool implements PoolView {
     page.optional.set(at, range, 0)
   }
 
-  /** Makes the two rows neighbours. One of them may be 0: then the other one has no neighbour on that side. */
+  /** Links two rows in a list, so that `after` follows `before`. A 0 makes the other row an end of the list. */
   link(before: number, after: number): void {
     if (before !== 0) this.#writable(before).next[before & AT_MASK] = after
     if (after !== 0) this.#writable(after).previous[after & AT_MASK] = before
   }
 
-  /** Frees a row that no other one links to. */
+  /** Returns a row to the pool for reuse. The caller must have unlinked it from its list. */
   free(row: number): void {
     this.link(row, 0)
     const page = this.#writable(row)

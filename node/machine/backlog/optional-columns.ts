@@ -17,7 +17,7 @@ export class OptionalColumns {
    */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
-  /** Undefined while no message has metadata. */
+  /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
 
   constructor(rows: number) {
@@ -36,7 +36,7 @@ export class OptionalColumns {
     return this.#metadata?.[row]
   }
 
-  /** Whether the message in the row has this order index, and this metadata. */
+  /** Whether the message in this row has the given `orderIndex` and equal metadata, as messages of one range must. */
   isAlike(row: number, orderIndex: number, metadata: MessageMetadata | undefined): boolean {
     return this.indexAt(row) === orderIndex && isSameMetadata(this.#metadata?.[row], metadata)
   }

@@ -20,28 +20,35 @@ export interface MessageRange {
   readonly count: number
   /** How often each of these messages was delivered so far. */
   readonly attempts: number
-  /** Order key of the first message. The numbers of the others follow it. */
+  /**
+   * The order key of the first message (with `orderNumber`), or 0 if its place in the queue follows from its place in
+   * the log. The other messages have the following order numbers.
+   */
   readonly orderIndex: number
   readonly orderNumber: number
-  /** Shared by all messages of the range. */
+  /** The metadata that all messages of the range have, such as key, priority and TTL. Undefined if they have none. */
   readonly metadata: MessageMetadata | undefined
 }
 
 /**
- * How many order numbers are reserved for each frame of an entry. An order number is the second part of an order key.
- * All queues together cannot hold more messages than this.
+ * An order key consists of a log index and an order number. Each frame of an entry has this many order numbers, which
+ * is more than all queues together can hold messages.
  */
 const NUMBERS_PER_FRAME = 2 ** 32
 
-/** The order number of a message that was published at this position. */
+/**
+ * Returns the second part of the order key (the order number) of a message that was published directly into its queue,
+ * from its position in the log entry.
+ */
 export function publishedNumber(position: number): number {
   return (positionFrame(position) + 1) * NUMBERS_PER_FRAME + positionMessage(position)
 }
 
 /**
- * The order number of a message that is enqueued other than by a publish. It is above those of all messages that the
- * frame publishes, and below those of the next frame. Frame -1 stands for the work before the first frame of an entry.
- * `enqueued` counts such messages over the whole entry.
+ * Returns the second part of the order key (the order number) for a message that is enqueued other than by a publish,
+ * such as a dead letter. It is above those of all messages that the frame publishes, and below those of the next frame.
+ * Frame -1 stands for the work before the first frame of an entry. `enqueued` counts such messages over the whole
+ * entry.
  */
 export function enqueuedNumber(frame: number, enqueued: number): number {
   return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + enqueued
@@ -78,7 +85,7 @@ export function partOf(range: MessageRange, from: number, count: number): Messag
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns a copy of the range with other metadata. It copies field by field, like `partOf`. */
+/** Returns a copy of the range with other metadata. It copies field by field, since a spread is much slower. */
 export function withMetadata(range: MessageRange, metadata: MessageMetadata | undefined): MessageRange {
   const { index, position, count, attempts, orderIndex, orderNumber } = range
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
@@ -110,7 +117,7 @@ export function isBehind(range: MessageRange, before: MessageRange): boolean {
   return isSameEntry ? numberOf(range) >= numberOf(before) + before.count : enqueuedAt(range) > enqueuedAt(before)
 }
 
-/** Whether the first message of the range sorts before the order key `key`, and so was enqueued earlier. */
+/** Whether the range's first message is earlier in the queue than the order key (`endIndex`, `endNumber`). */
 export function isBefore(range: MessageRange, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
   return enqueuedAt(range) < key.endIndex || (enqueuedAt(range) === key.endIndex && numberOf(range) < key.endNumber)
 }

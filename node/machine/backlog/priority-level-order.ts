@@ -1,6 +1,6 @@
 /**
  * Orders the priority levels of a queue by the age of their first messages, and by their next expiry. A queue may have
- * hundreds of levels, and a move or a TTL needs the first one for each message.
+ * hundreds of levels, and moving or expiring messages needs the first level in such an order for each message.
  *
  * A changed level is repositioned lazily, on the next lookup. So deliveries alone cause no sorting.
  */
@@ -8,7 +8,7 @@ import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
 import type { PriorityLevel } from './priority-level.ts'
 
-/** A level with the sort keys that it had when it was last positioned. */
+/** A priority level in the heaps, with the first message and the expiry that it had when it was last sorted there. */
 interface Sorted extends Slots {
   readonly level: PriorityLevel
   first: MessageRange | undefined
@@ -17,7 +17,7 @@ interface Sorted extends Slots {
 }
 
 export class PriorityLevelOrder {
-  /** The levels, indexed by priority. */
+  /** The heap item of each priority level, indexed by priority. */
   readonly #sorted: Sorted[] = []
   readonly #stale: Sorted[] = []
   readonly #byAge = new Heap<Sorted>(slotsAt(0), (a, b) => byOrder(a.first!, b.first!) < 0)

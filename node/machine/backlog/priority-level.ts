@@ -7,7 +7,7 @@ import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** The suffix of the key of a list that holds moved-back messages. */
+/** Messages that were moved back for SQS receives have ready lists of their own, whose keys end in this suffix. */
 const MOVED_BACK = ' back'
 
 export class PriorityLevel {
@@ -21,7 +21,10 @@ export class PriorityLevel {
    * message, as in most queues.
    */
   #lists: ReadyLists | undefined
-  /** An index of the moved-back messages in `#lists`. It uses `movedBackAt` in place of a due time to sort them. */
+  /**
+   * The level's messages that were moved back for SQS receives, in the order of their moves. The list's due times hold
+   * the log index of each move (`movedBackAt`). The messages themselves are stored in `#lists`.
+   */
   #movedBack: SortedMessages | undefined
 
   constructor(priority: number) {
@@ -73,12 +76,12 @@ export class PriorityLevel {
     return [...this.#list.earliest, this.#lists?.first]
   }
 
-  /** The number of ordinary messages without a TTL. */
+  /** The number of this level's messages that have no TTL, are not dead letters, and were not moved back. */
   get plainLength(): number {
     return this.#list.length
   }
 
-  /** Takes the last of the ordinary messages without a TTL. There must be one. */
+  /** Takes the last message that has no TTL, is no dead letter, and was not moved back. There must be one. */
   takeLast(): MessageRange {
     return this.#list.takeLast()
   }
@@ -121,14 +124,14 @@ export class PriorityLevel {
     else for (let i = 0; i < range.count; i++) this.#movedBack.find(partOf(range, i, 1), movedBackAt)!.remove()
   }
 
-  /** Takes messages that expire next. There must be some. */
+  /** Removes and returns a range of at most `most` messages whose TTL ends next. Some message must have a TTL. */
   takeExpiring(most: number): MessageRange {
     return this.#lists!.takeExpiring(most)
   }
 
   /**
-   * Finds the message in the list with this key, which is from `listKey`. Also searches the matching moved-back list,
-   * since the message may have been moved back after the key was computed.
+   * Finds a message in the ready list that `key` names (see `listKey`). Also searches the matching list of moved-back
+   * messages, since the message may have been moved back after the caller computed the key.
    */
   find(key: string | undefined, wanted: MessageRange): Found | undefined {
     const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
@@ -141,12 +144,12 @@ export class PriorityLevel {
     this.#movedBack = undefined
   }
 
-  /** Captures the list of ordinary messages without a TTL, followed by the other lists. */
+  /** Returns snapshots of the level's ready lists, beginning with that of ordinary messages without a TTL. */
   capture(): CapturedList[] {
     return [this.#list.capture(), ...(this.#lists?.capture() ?? [])]
   }
 
-  /** Whether the first message is in the list of ordinary messages without a TTL. */
+  /** Whether the level's oldest message is in `#list`, and not among the dead letters, TTL or moved-back messages. */
   get #isListFirst(): boolean {
     const keyed = this.#lists?.first
     if (keyed === undefined) return true
@@ -160,7 +163,10 @@ export class PriorityLevel {
   }
 }
 
-/** The key of the list that a message belongs to. Undefined for ordinary messages without a TTL. */
+/**
+ * Returns the key that names a message's ready list within its priority level. Dead letters, messages with a TTL and
+ * moved-back messages have separate lists. Undefined for all other messages.
+ */
 export function listKey({ metadata }: MessageRange): string | undefined {
   if (metadata === undefined) return undefined
   const { isDead, ttlMs, movedBackAt } = metadata
@@ -168,7 +174,10 @@ export function listKey({ metadata }: MessageRange): string | undefined {
   return movedBackAt === 0 ? key : (key ?? '') + MOVED_BACK
 }
 
-/** Caches the list keys, a few thousand at most. Otherwise each message would allocate and hash a new string. */
+/**
+ * Caches the results of `ttlKey`, a few thousand strings at most. Otherwise each message with a TTL would allocate and
+ * hash a new string.
+ */
 const ttlKeys = new Map<number, string>()
 
 /**

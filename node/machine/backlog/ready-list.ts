@@ -8,7 +8,10 @@ import { isAtFront, type MessageRange } from './order-key.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** A copy of a ready list, made by `capture`. An undefined part has no messages. The parts can be read only once. */
+/**
+ * A snapshot of a ready list: its requeued messages (`returned`), and then those that were never delivered. A part is
+ * undefined if it is empty, and can be read only once.
+ */
 export interface CapturedList {
   readonly returned: SortedMessages | undefined
   readonly ready: CapturedMessages | undefined
@@ -28,7 +31,10 @@ export class ReadyList {
     return this.#front?.first ?? this.#returned.first ?? this.#ready.first
   }
 
-  /** The earliest message that was pushed to the front, and the first of the others. One of them has waited longest. */
+  /**
+   * The two candidates for the message that has waited longest: the earliest one that was pushed to the front, and the
+   * first of the others.
+   */
   get earliest(): readonly (MessageRange | undefined)[] {
     return [this.#front?.last, this.#returned.first ?? this.#ready.first]
   }
@@ -38,7 +44,7 @@ export class ReadyList {
     this.#ready.append(range)
   }
 
-  /** Returns delivered messages to their original positions. */
+  /** Returns delivered messages to their original positions. Also adds a new message that is pushed to the front. */
   requeue(range: MessageRange): void {
     if (!isAtFront(range)) return this.#returned.push(0, range)
     this.#front ??= new SortedMessages()

@@ -1,6 +1,7 @@
 /**
- * Several ready lists of one queue, each with a key. They hold messages that must be found without a scan: dead letters
- * by source queue, and expiring messages by TTL. Across all lists, messages are delivered in the order of enqueuing.
+ * Several ready lists of one queue, each named by a list key, which is unrelated to the keys of messages. They hold
+ * messages that must be found without a scan: dead letters by source queue, and expiring messages by TTL. Across all
+ * lists, messages are delivered in the order of enqueuing.
  *
  * Heaps order the lists by the age of their first messages, and by the expiry of those messages. Messages that were
  * moved back have lists of their own. So SQS receives can skip them, while they keep their position for all other
@@ -27,7 +28,7 @@ class KeyedList extends ReadyList implements Slots {
 
 export class ReadyLists {
   readonly #byKey = new Map<string, KeyedList>()
-  /** The keys of the lists, sorted. */
+  /** The names of the ready lists in sorted order, so that the dead-letter lists of one source queue are adjacent. */
   readonly #keys: string[] = []
   readonly #byAge = new Heap<KeyedList>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
   readonly #unmovedByAge = new Heap<KeyedList>(slotsAt(2), (a, b) => byOrder(a.head, b.head) < 0)
@@ -42,17 +43,17 @@ export class ReadyLists {
     return this.#length
   }
 
-  /** The first message of all lists. */
+  /** The range with the oldest message in any of the lists. Undefined if there are no messages. */
   get first(): MessageRange | undefined {
     return this.#byAge.first?.head
   }
 
-  /** The first message of all lists, not counting messages that were moved back. */
+  /** The range with the oldest message that was not moved back for SQS receives. */
   get firstUnmoved(): MessageRange | undefined {
     return this.#unmovedByAge.first?.head
   }
 
-  /** The first message of the list, if there is one. */
+  /** Returns the first range of messages in the list named `key`, or undefined if there is no such list. */
   firstOf(key: string): MessageRange | undefined {
     return this.#byKey.get(key)?.head
   }
@@ -78,12 +79,16 @@ export class ReadyLists {
     this.#changed(list, range.count)
   }
 
-  /** Takes the first message of all lists, and those that follow it directly, at most `most` in all. */
+  /**
+   * Removes and returns the oldest messages in any of the lists: a range of at most `most`. There must be a message.
+   */
   take(most: number): MessageRange {
     return this.#takeFrom(this.#byAge.first!, most)
   }
 
-  /** Takes the first message of the list, and those that follow it directly. The list must not be empty. */
+  /**
+   * Removes and returns a range of at most `most` messages from the front of the list named `key`, which must exist.
+   */
   takeOf(key: string, most: number): MessageRange {
     return this.#takeFrom(this.#byKey.get(key)!, most)
   }

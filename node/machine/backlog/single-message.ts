@@ -3,7 +3,7 @@ import { afterFirst, type MessageRange, partOf } from './order-key.ts'
 
 /** A message that was found in a list. This object is valid until the list changes. */
 export interface Found {
-  /** A range of this one message. */
+  /** The message that was found, as a range with a count of 1. */
   readonly range: MessageRange
   /** Takes the message out of the list. */
   readonly remove: () => void
@@ -27,7 +27,7 @@ export function rangesAround(range: MessageRange, { position }: MessageRange): M
   return [partOf(range, 0, from), afterFirst(range, from + 1)].filter(({ count }) => count > 0)
 }
 
-/** Wraps `found`, so that its `remove` also calls `step`. */
+/** Returns the same found message, with a `remove` that also calls `step`, so that the owner can update its counts. */
 export function afterRemoval(found: Found | undefined, step: (range: MessageRange) => void): Found | undefined {
   if (found === undefined) return undefined
   const remove = () => {

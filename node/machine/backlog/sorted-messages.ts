@@ -21,7 +21,10 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
  * and the columns take 24 KiB.
  */
 const HEAP_ROWS_MAX = 1023
-/** Only a scan finds the last row of a heap, so the heap is first halved until it has no more rows than this. */
+/**
+ * Finding the last message of a heap takes a scan. So the last heap is first split until it has at most this many rows,
+ * which keeps repeated takes from the end cheap.
+ */
 const SCANNED_ROWS_MAX = 16
 
 export class SortedMessages {
@@ -39,7 +42,6 @@ export class SortedMessages {
     this.#heapRowsMax = heapRowsMax
   }
 
-  /** Number of messages. */
   get length(): number {
     return this.#length
   }
@@ -49,7 +51,7 @@ export class SortedMessages {
     return this.#heaps[0]!.dueAt(0)
   }
 
-  /** The first message. Undefined if the list is empty. */
+  /** The message that is due first, as a range with a count of 1. Undefined if the list is empty. */
   get first(): MessageRange | undefined {
     return this.#length === 0 ? undefined : this.#heaps[0]!.rangeAt(0, 1)
   }
@@ -104,10 +106,11 @@ export class SortedMessages {
     return { row: last, message: partOf(range, range.count - 1, 1) }
   }
 
-  /** Finds the message if it has this due time. Without a due time the whole list is scanned. */
+  /** Finds a message in the list, provided that it is due at `dueMs`. Without `dueMs`, the whole list is scanned. */
   find(wanted: MessageRange, dueMs: number | undefined): Found | undefined {
     const first = dueMs === undefined ? 0 : this.#indexOf(dueMs, wanted)
-    // If the message is the first of its heap, it is in the heap after `first`. So search both heaps.
+    // `first` is the last heap that begins before the message. The message may also begin the next heap, so search
+    // both.
     const end = dueMs === undefined ? this.#heaps.length : Math.min(first + 2, this.#heaps.length)
     for (let slot = first; slot < end; slot++) {
       const heap = this.#heaps[slot]!
@@ -132,8 +135,8 @@ export class SortedMessages {
   }
 
   /**
-   * Returns the heaps in their order, but skips leading heaps in which `isPassed` is true for all ranges. The list must
-   * not change while the caller reads the heaps, so call it only on a capture.
+   * Returns the list's heaps in order, without the leading ones in which `isPassed` is true for all ranges. The list
+   * must not change while the caller reads the heaps, so call it only on a snapshot (`capture`).
    */
   heapsFrom(isPassed: (range: MessageRange, dueMs: number) => boolean): readonly MessageHeap[] {
     const heaps = this.#heaps
@@ -148,8 +151,8 @@ export class SortedMessages {
   }
 
   /**
-   * Returns a list with the same messages, which the caller may empty, or undefined if there are none. No message is
-   * copied.
+   * Returns a copy-on-write snapshot of the list, or undefined if it is empty. Taking messages out of the snapshot does
+   * not affect this list.
    */
   capture(): SortedMessages | undefined {
     if (this.#length === 0) return undefined
@@ -160,7 +163,9 @@ export class SortedMessages {
     return copy
   }
 
-  /** Captures this list followed by `later` as one list. All messages of `later` must sort after those of this list. */
+  /**
+   * Returns one snapshot of this list followed by `later`, all of whose messages must sort after those of this list.
+   */
   captureWith(later: SortedMessages): SortedMessages | undefined {
     const [copy, rest] = [this.capture(), later.capture()]
     if (copy === undefined || rest === undefined) return copy ?? rest

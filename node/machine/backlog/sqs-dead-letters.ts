@@ -9,7 +9,9 @@ import { type MessageRange, partOf } from './order-key.ts'
 import { ReadyLists } from './ready-lists.ts'
 
 export class SqsDeadLetters {
-  /** The messages by the `copyId` that each had in its source queue. */
+  /**
+   * The messages by the id (`copyId`) that each had in its source queue, so that an SQS receipt can still delete them.
+   */
   readonly bySourceId = new Map<string, MessageRange>()
   /**
    * The dead letters that are still delivered in the order of their message keys, listed by source queue and reason.

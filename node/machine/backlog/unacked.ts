@@ -18,7 +18,9 @@ const ROWS_MIN = 16
 const NO_FLOATS = new Float64Array(0)
 const NO_WORDS = new Uint32Array(0)
 const NO_HALVES = new Uint16Array(0)
-/** Empty columns of at most this many rows are kept for the next deliveries. */
+/**
+ * When a consumer has no unacked deliveries left, its arrays are kept for reuse if they have at most this many rows.
+ */
 const ROWS_KEPT = 1024
 
 export class UnackedDeliveries {
@@ -29,12 +31,12 @@ export class UnackedDeliveries {
   #attempts = NO_HALVES
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
-  /** Undefined while no message has metadata or an explicit order key. */
+  /** The columns for metadata and explicit order keys. Undefined while no message has either. */
   #optional: OptionalColumns | undefined
   #start = 0
   #end = 0
   #size = 0
-  /** True while a capture may read the columns. They are copied before they change. */
+  /** True while the arrays may be shared with a snapshot (`capture`). They are copied before a row in use changes. */
   #isShared = false
 
   /** Number of unacked deliveries. */
@@ -42,7 +44,7 @@ export class UnackedDeliveries {
     return this.#size
   }
 
-  /** The first row in use. The rows in use end before `endRow`. */
+  /** The row of the oldest unacked delivery. The rows from here to `endRow` (exclusive) are unacked or holes. */
   get startRow(): number {
     return this.#start
   }
@@ -52,8 +54,9 @@ export class UnackedDeliveries {
   }
 
   /**
-   * Appends messages with consecutive delivery numbers, which must be above all earlier ones. A capture does not see
-   * the new rows, since it ends before them. `startMs` is the time of delivery, or 0 if it is unknown.
+   * Records the delivery of a range of messages, with consecutive delivery numbers from `firstDelivery` on, which must
+   * be above all earlier ones. `startMs` is the time of delivery, or 0 if it is unknown. Appending needs no copy of
+   * shared arrays, since a snapshot ends before the new rows.
    */
   add(firstDelivery: number, range: MessageRange, attempt: number, deadlineMs: number, startMs = 0): void {
     const { index, position, count } = range
@@ -107,8 +110,8 @@ export class UnackedDeliveries {
   }
 
   /**
-   * Returns the message in an open row, together with those of the next open rows if they follow it directly. Reads
-   * rows before `endRow` only.
+   * Returns the message of the unacked delivery in `row` as a range. The range extends over the next rows before
+   * `endRow` while they hold consecutive messages with the same attempt and metadata.
    */
   rangeAt(row: number, endRow: number): MessageRange {
     const index = this.#indexes[row]!
@@ -180,7 +183,7 @@ export class UnackedDeliveries {
     return copy
   }
 
-  /** Takes over the columns of another list. */
+  /** Makes this list use the arrays of the list `of`, without copying them. */
   #columns(of: UnackedDeliveries): void {
     this.#deliveries = of.#deliveries
     this.#indexes = of.#indexes
@@ -204,8 +207,9 @@ export class UnackedDeliveries {
   }
 
   /**
-   * Removes the holes, and ensures capacity for `count` more rows. The columns grow if more than half of their rows are
-   * open. If a capture shares the columns, they stay unchanged, and this list gets new ones.
+   * Makes room for `count` more deliveries. It first compacts the rows of settled deliveries away, and grows the arrays
+   * if more than half of the rows are unacked. Arrays that a snapshot shares stay unchanged, and this list gets new
+   * ones.
    */
   #ensureCapacity(count: number): void {
     let rows = Math.max(ROWS_MIN, 2 * this.#size > this.#end ? 2 * this.#end : this.#end)

@@ -10,21 +10,21 @@
 export const WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * Maximum work of one run of a resumable timer, since machine version 4, so that several timers make progress in each
- * entry. Also the maximum number of receives that time out in one entry.
+ * The most work, mostly counted in messages, that a timer does before other due timers get their turn (since machine
+ * version 4). Also the maximum number of receives that time out in one entry.
  */
 export const TIMER_WORK_MAX = 4096
 
 /**
  * Routing budget for the publishes of one entry. A range of messages with one topic costs one unit for each queue that
- * it reaches, and finding a route costs one unit for each node or binding visited. The last range may exceed the
- * budget.
+ * it reaches, and finding a route costs one unit for each binding or node of the pattern tree that is visited. The last
+ * range may exceed the budget.
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
 /**
- * The most work of one Redis transaction. It is enough to visit all pending entries, and a little more
- * (redis/checks/work.ts).
+ * The most work of one Redis transaction, in the units of the routing budget. It is enough to visit all pending
+ * (unacknowledged) entries of Redis groups, and a little more (redis/checks/work.ts).
  */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
 /**
@@ -38,8 +38,8 @@ export const SKIPPED_RANGES_MAX = 1_000
  */
 export const IDLE_LIST_KEPT_MS = 1_000
 /**
- * How long an empty queue that a Redis push has created is kept if its last pop moved the message to another list. A
- * job that is pushed back in this time finds the list with its direction unchanged.
+ * How long an empty queue that a Redis push has created is kept if its last pop moved the message to another list, as
+ * job queues do. If the job is pushed back in this time, the queue still knows which end of the list is its front.
  */
 export const MOVED_LIST_KEPT_MS = 900_000
 /**
@@ -81,8 +81,8 @@ export const PROTOCOL_BYTES_PER_WORK = 8
 export const ASSIGNMENTS_PER_ENTRY_MAX = 32_768
 
 /**
- * Rows that a settle frame may scan beyond the number of its session's unacked deliveries. Only a frame that names the
- * same deliveries repeatedly reaches this limit.
+ * Bounds the work of one settle frame: it may scan this many deliveries more than its session has unacked. Only a frame
+ * that names the same deliveries repeatedly reaches this limit.
  */
 export const SETTLE_ROWS_EXTRA_MAX = 1_048_576
 
@@ -121,7 +121,7 @@ export const ATTEMPTS_MAX = 65_535
  */
 export const UNSTARTED_ATTEMPTS_MAX = 20
 
-/** In a queue without `maxAttempts`, a message with this many failures is reported as a possible poison message. */
+/** In a queue without `maxAttempts`, a message that has failed this often causes a warning in the nodes' logs. */
 export const FAILURES_REPORTED = 20
 
 /**
@@ -130,7 +130,10 @@ export const FAILURES_REPORTED = 20
  */
 export const DEAD_LETTER_RECORDS_MAX = 64
 
-/** The maximum number of copies of a dead letter that is republished repeatedly, with no rejection in between. */
+/**
+ * Limits the fan-out of a dead letter that is republished to several queues at more than one hop: the product of the
+ * numbers of queues may not exceed this. The count restarts when a consumer rejects the message.
+ */
 export const DEAD_LETTER_COPIES_MAX = 256
 
 /** Maximum number of redrives, running or finished, that the state retains. */
@@ -153,8 +156,8 @@ export const MOVE_BACK_ATTEMPTS = 3
 export const UNORDERED_CONCURRENCY = 1000
 
 /**
- * If an SQS receive asks for at most this many messages, its deliveries are indexed by message, so that a receipt of an
- * earlier delivery can find them (state/sqs-receives.ts).
+ * If an SQS receive asks for at most this many messages, its deliveries are indexed by message. A late delete with the
+ * receipt of an earlier delivery can then find the message while it is in flight again (state/sqs-receives.ts).
  */
 export const INDEXED_RECEIVE_MAX = 10
 
@@ -170,7 +173,7 @@ export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
  */
 export const DETACHED_DROPPED_MAX = 10_000
 
-/** The cost of finding and taking out one message, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
+/** The work that a command is charged for finding and removing one message, against `COMMAND_WORK_PER_ENTRY_MAX`. */
 export const SINGLE_MESSAGE_WORK = 1024
 
 /**
@@ -205,8 +208,8 @@ export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 export const REFILL_MESSAGES = 1_000
 
 /**
- * The most ranges that one refill may visit, and that all refills of one entry may visit. Matching a topic counts once
- * for each pattern.
+ * The most ranges of stream messages that one refill of a stream group may visit, and that all refills of one entry may
+ * visit. Matching a range's topic counts once for each pattern of the group.
  */
 export const REFILL_WORK_MAX = 2_048
 export const REFILL_WORK_PER_ENTRY_MAX = 16_384
@@ -215,8 +218,8 @@ export const REFILL_WORK_PER_ENTRY_MAX = 16_384
 export const PARTITIONS_PER_WORK = 8
 
 /**
- * The most ranges whose topics one entry may check to count the backlogs of stream groups. The work is counted as for
- * refills.
+ * The most ranges of stream messages whose topics one entry may match against the patterns of stream groups, to count
+ * their backlogs. A range counts once for each pattern.
  */
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 
@@ -263,7 +266,7 @@ export const REJOIN_WAIT_MS_MIN = 1_000
  */
 export const SEEK_IN_FLIGHT_MAX = 16_384
 
-/** How long a compacted stream keeps replaced messages and tombstones, if its limits leave room. */
+/** How long a compacted stream keeps a key's older values, and the tombstones of deleted keys, if its limits allow. */
 export const REPLACED_KEPT_MS = 5 * 60_000
 export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
 
@@ -292,7 +295,7 @@ export const PRODUCER_KEPT_MS = 24 * 3_600_000
 export const NAMED_PRODUCER_KEPT_MS = 7 * 24 * 3_600_000
 export const PRODUCER_KEPT_MS_MIN = 15 * 60_000
 
-/** At this epoch a producer gets a new id, so that epochs fit into a signed number of 16 bits. */
+/** A Kafka producer that reaches this epoch gets a new producer id, so that epochs fit into a signed 16-bit number. */
 export const PRODUCER_EPOCH_MAX = 32_766
 
 /** Deleting a dead-letter queue may unset the `deadLetter` setting of at most this many queues that name it. */

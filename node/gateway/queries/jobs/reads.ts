@@ -19,7 +19,7 @@ import {
 import type { BodyReader } from '../../../replica/body-reader.ts'
 import type { JobOutcome } from './waits.ts'
 
-/** A list ends when its values have this many bytes. */
+/** The answer to the query `jobs` gets no further jobs once their results and progress values total this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
 
 type Jobs = Pick<Machine, 'queues'>
@@ -28,8 +28,8 @@ export class JobReads {
   readonly #machine: Jobs
   readonly #bodies: BodyReader
   /**
-   * Caches the job reports of the last frame that was read from each entry, since jobs that ended together are usually
-   * read together.
+   * For each log entry, the decoded job reports (results and progress) of the settle frame that was read last. They are
+   * cached because jobs that ended together are usually read together.
    */
   readonly #frames = new WeakMap<Entry, { readonly number: number; readonly reports: JobReports | undefined }>()
 
@@ -38,7 +38,10 @@ export class JobReads {
     this.#bodies = bodies
   }
 
-  /** Answers `job` with at most one row, and `jobs` with the running jobs and then the latest results. */
+  /**
+   * Answers the query `job` with at most one row, and `jobs` with the running jobs and then the latest results.
+   * `outcome` is how the job ended, if the query has waited for that.
+   */
   async read(query: Query, outcome?: JobOutcome): Promise<JobRow[]> {
     if (typeof outcome === 'object') return [await this.#withValue(outcome)]
     const rows: JobRow[] = []

@@ -15,13 +15,16 @@ const LOCATIONS_PER_SCAN = 1_000
 
 export interface SoughtJob {
   readonly id: JobId
-  /** Where the job was seen last. */
+  /** The queue and the log position at which the job's message was last found. Undefined if it must be searched for. */
   location: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
-  /** True once nobody needs to know where the job is. */
+  /** True once the wait for the job's result has ended, so that the search can skip the job. */
   readonly isOver: boolean
 }
 
-/** Updates where each job is. Yields after each step, so that the caller can pace the work. */
+/**
+ * Updates the `location` of each job, which is undefined afterwards if the job's message was not found. Yields after
+ * each step, so that the caller can pace the work.
+ */
 export async function* searchJobs(
   source: MessageSource,
   queue: string,
@@ -72,7 +75,8 @@ async function* searchQueue(
   name: string,
   jobs: readonly SoughtJob[],
 ): AsyncGenerator<undefined> {
-  // A group may read a message from its stream between the first two searches, so its queue is searched again.
+  // For a stream group, search its queue, then the unread messages of its stream, and then its queue again, since the
+  // group may have fetched the message from the stream between the first two searches.
   for (const unread of source.machine.streamGroups.unread('group', name) === undefined
     ? [false]
     : [false, true, false]) {

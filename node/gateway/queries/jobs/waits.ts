@@ -12,18 +12,24 @@ import { type SoughtJob, searchJobs } from './search.ts'
 
 /** The longest wait of a long poll. The limit ensures that the query of a disconnected client does not stay pending. */
 const WAIT_MS_MAX = 5_000
-/** How long a job stays watched after its last poll, so that the next poll misses nothing. */
+/**
+ * How long the node keeps watching for a job's result after the client's last long poll has ended, so that the next
+ * poll still gets a result that came in between.
+ */
 const LINGER_MS = 5_000
-/** The maximum number of jobs that stay watched while no poll waits for them. */
+/** The most jobs whose results the node keeps watching for between two long polls of their clients. */
 const LINGERING_MAX = 65_536
-/** The interval of the sweeps, and how long a job is awaited before its first one. Quick jobs are never searched. */
+/**
+ * The interval of the sweeps, which check that awaited jobs are still in their queues. A job is first checked after it
+ * was awaited this long, so quick jobs are never searched for.
+ */
 const SWEEP_MS = 500
-/** Sweeps pause this many times as long as they have worked, so they take about a tenth of the time at most. */
+/** A sweep for awaited jobs pauses this many times as long as it has worked, so it takes about a tenth of the time. */
 const PAUSE_FACTOR = 9
 const PAUSE_MS_MAX = 10_000
 /**
- * The number of consecutive sweeps that must miss a job before it counts as gone. A single sweep may miss a message
- * that moves while the sweep runs.
+ * An awaited job counts as gone from its queue once this many consecutive searches (sweeps) have not found it. A single
+ * search may miss a message that moves meanwhile.
  */
 const MISSES_MIN = 2
 
@@ -37,7 +43,7 @@ interface Watch extends SoughtJob {
   readonly polls: Set<() => void>
   outcome: JobOutcome | undefined
   isOver: boolean
-  /** The sweeps in a row that have not found the job. */
+  /** How many consecutive searches (sweeps) of the queue have not found the job. */
   misses: number
   /** The applied log index at the start of the last sweep that searched for the job. */
   sweptIndex: number
@@ -48,13 +54,15 @@ export class JobWaits {
   readonly #isMissingMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
   /**
-   * Maps each poll that waits for the replica to catch up to its job's watch. That watch began no later than the poll
-   * arrived.
+   * The watch on a job's result for each long poll that first waits for the replica to catch up. The watch began no
+   * later than the poll arrived, so it has any result that was stored and evicted again during that wait.
    */
   readonly #expected = new WeakMap<Query, Watch>()
-  /** The watches without a poll, with the times at which they end. Oldest first. */
+  /** The watched jobs for which no long poll is pending, each with the time at which its watch ends. Oldest first. */
   readonly #lingering = new Map<Watch, number>()
-  /** The running sweep of each queue. The sweeps take turns, so a long one does not block the others. */
+  /**
+   * For each queue, the running search for its awaited jobs. The searches take turns, so a long one blocks no other.
+   */
   readonly #sweeps = new Map<string, AsyncGenerator<undefined>>()
   #cancelTick: (() => void) | undefined
   #cancelPause: (() => void) | undefined
@@ -83,7 +91,10 @@ export class JobWaits {
     if (watch.polls.size === 0) this.#linger(watch)
   }
 
-  /** Calls `done` as soon as the query has a result or an error, and after its `waitMs` at the latest. */
+  /**
+   * Holds a long poll for a job's result. Calls `done` when the job has ended or has left its queue, and after the
+   * query's `waitMs` at the latest. Calls it at once if the query is invalid, so that the caller reports the error.
+   */
   whenEnded(query: Query, done: (outcome?: JobOutcome) => void): void {
     const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
@@ -112,7 +123,7 @@ export class JobWaits {
     finish(watch, result ? { session, sequence, ...result } : this.#source.machine.queues.jobs(queue)?.result(watch.id))
   }
 
-  /** Ends all waits. */
+  /** Ends all long polls for job results without an outcome, and stops the searches for their jobs. */
   stop(): void {
     for (const watch of this.#watches.values()) finish(watch, undefined)
     this.#sweeps.clear()
@@ -140,7 +151,7 @@ export class JobWaits {
 
   #linger(watch: Watch): void {
     const nowMs = this.#source.clock.now()
-    // A job that ended quickly has answered all its callers in their first polls, so no further poll will come.
+    // Forget a job that ended quickly. Its callers got the result in their first long polls, and will not poll again.
     const isAnswered = watch.isOver && nowMs - watch.sinceMs < SWEEP_MS
     if (isAnswered || this.#lingering.size >= LINGERING_MAX) this.#forget(watch)
     else this.#lingering.set(watch, nowMs + LINGER_MS)
@@ -195,7 +206,7 @@ export class JobWaits {
       yield* searchJobs(this.#source, queue, watches)
     } catch (error) {
       if (isInvariantError(error)) throw error
-      // A page or an entry could not be read. That proves nothing, and the next sweep tries again.
+      // A segment page or log entry could not be read. That does not prove a job gone, so the next sweep tries again.
       return
     }
     const isConclusive = watches.some(({ location }) => location === undefined) && !this.#isMissingMessages()

@@ -10,8 +10,9 @@ import { locateUnread } from './scan.ts'
 type SeesQueue = (queue: string) => boolean
 
 /**
- * Adds the names of the streams that remain to be searched to the last answer of the search in queues. If a queue has
- * the message, only the streams that are bound to its topic, or whose groups hold a copy, are named.
+ * Completes the last answer of the query `find` with the names of the streams that the client should search next, since
+ * their groups may not have read the message yet. If a queue has the message, only the streams that are bound to its
+ * topic, or whose groups hold a copy, are named.
  */
 export function withStreams(machine: Machine, found: FoundMessage, seesQueue: SeesQueue): FoundMessage {
   const { rest, isKnown, copies, published } = found

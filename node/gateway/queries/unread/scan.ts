@@ -17,7 +17,10 @@ import { PEEK_BYTES_MAX } from '../peek.ts'
 
 /** The position of a scan: the next offset to read, and the partition's end when the scan reached it (0 until then). */
 type Progress = readonly [partition: number, offset: number, end: number]
-/** The pseudo-partition of the delayed messages. Its "offsets" are log indexes. */
+/**
+ * The partition number that a scan's cursor has while it reads the stream's delayed messages, which are in no partition
+ * yet. The cursor's offset is then a log index.
+ */
 const DELAYED = -1
 const CURSOR_KIND = 'unread'
 
@@ -57,8 +60,8 @@ export async function locateUnread(
     for (const { message, location } of part.messages) {
       if (!sequences.has(message.sequence) || !sought.has(jobKey(message))) continue
       const copies = view.copiesAt(location, message.topic)
-      // Keep looking for a dead letter: a stream has several copies of a message that was dead-lettered by several
-      // queues.
+      // Stop looking for a message once it is found, unless it is a dead letter: a stream has one copy for each queue
+      // that dead-lettered the message.
       if (copies.length > 0 && historyOf(message.message) === undefined) sought.delete(jobKey(message))
       messages.push(...copies.map((copy) => rowOf(message, copy, withBodies)))
     }
@@ -70,8 +73,8 @@ export async function locateUnread(
 }
 
 /**
- * Lists the unread messages that are not delayed, partition by partition. The answer already has the messages in
- * `listed`, and is filled up to `most` messages.
+ * Lists the messages that a stream group has not read yet, partition by partition, without delayed ones. `listed` has
+ * the messages that are already in the answer, which is filled up to `most` messages.
  */
 export async function listUnread(
   source: MessageSource,
@@ -116,7 +119,7 @@ async function* scan(
     }
     const read = { ...view.source, partition, offset, end, bytesMax: PAGE_BYTES_MAX, withAborted: false }
     const page = await source.partitions.read(read).catch((error: unknown) => {
-      // The retention may have removed the messages during the read.
+      // If retention has removed the offset during the read, continue at the partition's new first offset.
       const isGone = error instanceof MeshError && error.code === 'OffsetGone'
       if (!isGone || view.range(partition, sinceIndex)!.first <= offset) throw error
     })
