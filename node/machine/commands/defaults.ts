@@ -139,10 +139,12 @@ export function mergeRetention(
   )
 }
 
-function hasExceeded({ wallMs }: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
-  return partitions.some(
-    ({ next, bytes }) => next > 0 && { ageMs: wallMs - epoch + 1, bytes, count: next }[limit] > value,
-  )
+function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
+  return partitions.some(({ next, bytes, oldest }) => {
+    // `epoch` is the time of the stream's creation only until a restore from a backup, so the messages' age counts too.
+    const ageMs = Math.max(state.wallMs - epoch, state.timeMs - (oldest?.lastMs ?? state.timeMs))
+    return next > 0 && { ageMs: ageMs + 1, bytes, count: next }[limit] > value
+  })
 }
 
 /**

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { pipelineFrame } from '../redis/client.ts'
-import { MirroredWorld } from '../support/checkpoints.ts'
+import { bytesOf, MirroredWorld, restoredFrom } from '../support/checkpoints.ts'
+import { WALL_AHEAD_MS } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
-import { codeOf } from '../support/world.ts'
+import { codeOf, World } from '../support/world.ts'
 
 describe('the defaults of protocols', () => {
   it('bind a stream only for a writer who may subscribe, and its creator can still delete it', () => {
@@ -53,6 +54,18 @@ describe('the defaults of protocols', () => {
       expect(world.machine.streams.info('s')!.partitions).toMatchObject([{ first: 0, next: 3 }])
     },
   )
+
+  it('keep old messages from a shorter age also in a cluster that was just restored from a backup', () => {
+    const { world } = scene()
+    world.apply(pipelineFrame(world.open(), [{ operations: [{ type: 'append', name: 's', count: 1, creates: true }] }]))
+    world.advance(5000)
+    world.machine.leaveCluster(2 ** 25)
+    const restored = new World(restoredFrom(bytesOf(world.machine.checkpoint())))
+    restored.timeMs = world.timeMs
+    const client = restored.open({ bootId: world.timeMs + WALL_AHEAD_MS })
+    expect(codeOf(client.control({ type: 'declareStream', stream: 's', retention: { ageMs: 1000 } }))).toBe('ok')
+    expect(restored.machine.streams.info('s')!.partitions).toMatchObject([{ first: 0, next: 1 }])
+  })
 
   it.each([7, { protocol: 'No Tag', names: [] }, { protocol: 'sqs', names: ['overflow'] }])(
     'are refused as %j',

@@ -53,7 +53,8 @@ export function shareRetention(
       value < values[0]! &&
       stream.partitions.some(({ messages, first }) => {
         if (limit === 'count') return messages.length > values[1]!
-        if (limit === 'ageMs') return messages.length > 0 && model.wallMs - stream.createdMs >= values[1]!
+        const ageMs = Math.max(model.wallMs - stream.createdMs, model.timeMs - (messages[first] ?? model).timeMs)
+        if (limit === 'ageMs') return messages.length > 0 && ageMs >= values[1]!
         return messages.slice(first).reduce((sum, { bytes }) => sum + bytes, 0) > values[1]!
       })
     for (const partition of isExceeded ? stream.partitions : []) {
