@@ -7,6 +7,7 @@ import { messageOf } from '../../../node/adapters/amqp/mapping/message.ts'
 import { detached } from '../../../node/adapters/amqp/methods/publisher.ts'
 import { acksSize } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
+import { eventually } from '../../support/eventually.ts'
 import { bodiesOf, fill, newName, openChannel, openRaw } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
 import { root } from './root-host.ts'
@@ -116,6 +117,21 @@ describe('A transaction', () => {
     client.send(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
     await client.next('channel.close-ok')
     expect(await bodiesOf(watcher, queue)).toEqual(['a'])
+  })
+
+  it('gives its deliveries back when its commit fails', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    const { queue: full } = await watcher.assertQueue(newName(), { maxLength: 1, overflow: 'reject-publish' })
+    await fill(watcher, full, 'a')
+    await fill(watcher, queue, 'a', 'b')
+    const client = await transactional()
+    client.send(1, { name: 'basic.ack', deliveryTag: await take(client, queue), multiple: false })
+    client.send(1, { name: 'basic.reject', deliveryTag: await take(client, queue), requeue: false })
+    publish(client, full, 'c')
+    client.send(1, { name: 'tx.commit' })
+    await client.next('channel.close')
+    await eventually(async () => (await watcher.checkQueue(queue)).messageCount === 2)
   })
 })
 

@@ -67,7 +67,15 @@ export class AmqpTransaction {
       .filter(({ settlement }) => settlement === 'ack')
       .map(({ taken: [, delivery] }) => delivery)
     const open = acknowledged.flatMap((each) => (each instanceof StreamDelivery || !each.isOpen ? [] : [each]))
-    await this.#publisher.sendAll(published, open).finally(() => this.#budget.add(-charged))
+    try {
+      await this.#publisher.sendAll(published, open)
+    } catch (error) {
+      // The error closes the channel, which gives its unacknowledged deliveries back to their queues.
+      this.#consumers.unacknowledged.putBack(settled.map(({ taken }) => taken))
+      throw error
+    } finally {
+      this.#budget.add(-charged)
+    }
     for (const {
       taken: [, delivery],
       settlement,
