@@ -188,6 +188,7 @@ class Collector implements Transaction {
    * again.
    */
   decided(rejection: MeshError | undefined): void {
+    this.#isClosed = true
     for (const delivery of this.#deliveries) delivery.decided(rejection)
   }
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import type { Transaction } from '../../../client/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { consuming, settlesOf } from '../support/consuming.ts'
 import { connected, lose, reopen, watched } from '../support/scene.ts'
@@ -136,6 +137,13 @@ describe('the function of a transaction', () => {
     })
     await expect(thrown).rejects.toThrow('no')
     await expect(client.transaction(async (tx) => tx.ack(message))).rejects.toThrow('must not be async')
+    let late: Transaction | undefined
+    await expect(
+      client.transaction(async (tx) => {
+        late = tx
+      }),
+    ).rejects.toThrow('must not be async')
+    expect(() => late!.ack(message)).toThrow('its function has returned')
     const twice = client.transaction((tx) => {
       tx.ack(message)
       tx.ack(message)
