@@ -41,7 +41,10 @@ function plainText(value: unknown): string {
   if (typeof value === 'boolean') return String(value)
   if (typeof value === 'number') return Number.isFinite(value) ? String(value) : other(`number ${value}`)
   // An integer that a float cannot hold equals no float, so it gets a form of its own.
-  if (typeof value === 'bigint') return BigInt(Number(value)) === value ? String(Number(value)) : other(`${value}`)
+  if (typeof value === 'bigint') {
+    const float = Number(value)
+    return Number.isFinite(float) && BigInt(float) === value ? String(float) : other(`${value}`)
+  }
   if (value instanceof Uint8Array) return bytesText(value)
   if (value instanceof Date) return String(Math.floor(value.getTime() / 1000))
   if (Array.isArray(value)) return other(`list ${value.map(valueText).join(',')}`)

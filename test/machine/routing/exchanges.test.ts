@@ -68,6 +68,10 @@ function bindingOf(
   return { exchange, key, ...target, ...(headers && { arguments: headersText(headers) }) }
 }
 
+it('Headers with integers beyond the range of floats are told apart', () => {
+  expect(headersText({ a: 10n ** 400n })).not.toBe(headersText({ a: 1n }))
+})
+
 describe('an exchange', () => {
   it('passes messages on by the equal key, to all, or by a pattern, each queue once', () => {
     const it = new Exchanges()
