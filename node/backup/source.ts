@@ -136,7 +136,10 @@ export class BackupSource {
     // The store's current checkpoint differs from the durable one while a new one is committed. The client asks again.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
     const known = this.#pins.get(info.mark.index)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      known.lastUseMs = clock.now()
+      return known
+    }
     const release = checkpoints.pin(info.mark.index)
     const pin = { info, references, release, madeAtMs, lastUseMs: clock.now() }
     this.#pins.set(info.mark.index, pin)

@@ -68,7 +68,7 @@ export async function readCopies(
     const entry = await bodies.entryAt(copy.handle.index)
     const found = entry && reader.read(entry, copy.handle.position, copy.attempt)
     if (found === undefined) continue
-    const published = { ...found, message: withBodies ? found.message.slice() : NO_BODY }
+    const published = { ...found, message: withBodies ? new Uint8Array(found.message) : NO_BODY }
     const infos = withBodies
       ? await readDeadLetterRecords(bodies, deaths, published)
       : deaths.map((death) => deadLetterInfo(death, undefined, published))

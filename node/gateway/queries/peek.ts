@@ -22,7 +22,7 @@ export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Pr
     if (entry === undefined) continue
     const found = reader.read(entry, peeked.positions[row]!, peeked.attempts[row]! + 1)
     if (found === undefined) continue
-    const message = { ...found, message: found.message.slice() }
+    const message = { ...found, message: new Uint8Array(found.message) }
     const deaths = peeked.deaths[row] ?? []
     const infos = await readDeadLetterRecords(bodies, deaths, message)
     bytes += found.message.length + recordBytes(infos)

@@ -215,7 +215,7 @@ export class Publisher {
   }
 
   #learn(exchange: string, needsHeaders: boolean): void {
-    if (this.#known.size < KNOWN_MAX) this.#known.set(exchange, needsHeaders)
+    if (this.#known.size < KNOWN_MAX || this.#known.has(exchange)) this.#known.set(exchange, needsHeaders)
   }
 
   #destinationOf(publication: Publication, withHeaders: boolean): string {
