@@ -43,10 +43,10 @@ export class ReadIndexQueue {
   }
 
   /** Queues a request. Returns false if too many are pending. */
-  add(add: PendingRead): boolean {
+  add(request: PendingRead): boolean {
     if (this.#open >= PENDING_READS_MAX) return false
     this.#open++
-    this.#waiting.push(add)
+    this.#waiting.push(request)
     return true
   }
 
@@ -64,11 +64,11 @@ export class ReadIndexQueue {
    * A quorum has confirmed the leadership for all rounds of reads up to `round`. Calls `respond` for each of their
    * requests, with the index that the reader must apply first.
    */
-  confirm(round: number, respond: (add: PendingRead, index: LogIndex) => void): void {
+  confirm(round: number, respond: (request: PendingRead, index: LogIndex) => void): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.number <= round) {
       const confirmed = this.#rounds.shift()!
       this.#open -= confirmed.requests.length
-      for (const add of confirmed.requests) respond(add, confirmed.index)
+      for (const request of confirmed.requests) respond(request, confirmed.index)
     }
   }
 

@@ -94,9 +94,9 @@ export class Heap<T> {
       if (below >= items.length) return position
       let child = items[below]!
       if (below + 1 < items.length) {
-        const permission = items[below + 1]!
-        if (this.#isBefore(permission, child)) {
-          child = permission
+        const right = items[below + 1]!
+        if (this.#isBefore(right, child)) {
+          child = right
           below++
         }
       }
