@@ -76,22 +76,34 @@ it.each<[string, unknown, Read]>([
   const timeMs = Date.now() + 10
   await eventually(() => Date.now() > timeMs + 10)
   for (let i = 1; i < MESSAGES; i++) await stream.append('t', body)
-  for await (const _ of stream.read({ follow: false }));
 
   const open = nodeFiles.open.bind(nodeFiles)
-  let [held, release] = ['', () => {}]
+  let [held, release, isHolding] = ['', () => {}, false]
+  const released = new Promise<void>((resolve) => {
+    release = resolve
+  })
   vi.spyOn(nodeFiles, 'open').mockImplementation(async (file, options) => {
-    if (held === '' && /-0-0-\d+\.seg$/.test(file)) {
+    if (isHolding && /-0-0-\d+\.seg$/.test(file) && (held === '' || held === file)) {
       held = file
-      await new Promise<void>((resolve) => {
-        release = resolve
-      })
+      await released
     }
     return open(file, options)
   })
-  const result = read(name, timeMs).catch(({ message }) => message)
+  let result: Promise<unknown> | undefined
   try {
-    await eventually(() => held !== '')
+    // The node's own reads, such as those of its scrubber, may leave the file open. Then the read is tried again.
+    for (let attempt = 0; held === '' && attempt < 5; attempt++) {
+      isHolding = false
+      for await (const _ of stream.read({ follow: false }));
+      isHolding = true
+      let isOver = false
+      result = read(name, timeMs).catch(({ message }) => message)
+      void result.then(() => {
+        isOver = true
+      })
+      await eventually(() => held !== '' || isOver)
+    }
+    expect(held, `the read gave ${held || (await result)} without opening the file`).not.toBe('')
     const topics = [{ name, partitions: [{ offset: KEPT_FROM }] }]
     await (await wireClientOf(mesh)).call('DeleteRecords', { topics })
     await eventually(async () => {
