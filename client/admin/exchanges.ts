@@ -32,7 +32,10 @@ export interface TopicRoute {
     readonly patterns: readonly string[]
     readonly boundTo?: readonly ExchangeSource[]
   }[]
-  /** The streams that store each message, with their matching bindings. Absent if there are none. */
+  /**
+   * The streams that would store a message published with this topic or routing key, each with its matching bindings.
+   * Absent if there are none.
+   */
   readonly streams?: readonly {
     readonly stream: string
     readonly patterns: readonly string[]

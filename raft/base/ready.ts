@@ -82,8 +82,8 @@ export interface Ready {
   /** Not 0 if the cluster trusts this node again after a possible data loss: the number that identified that loss. */
   readonly trusted: number
   /**
-   * The reason, if there is proof that this node has lost synced state. The core then sends nothing until the loss is
-   * recorded durably and beginDoubt() is called.
+   * Set if this node has just found proof that it lost state that it had synced to disk; the text describes the proof.
+   * Raft then sends nothing until the caller has recorded the loss durably and confirmed that with `beginDoubt`.
    */
   readonly dataLoss: string | undefined
 }

@@ -1,7 +1,8 @@
 /**
- * Indexes of the ready messages of a queue that became dead letters in an SQS receive, and so have a `source`. The
- * messages may have been redriven or moved since. They are stored in the other lists of the backlog, so a checkpoint
- * does not store these indexes.
+ * Lookup tables for those ready messages of a queue that were dead-lettered after their last attempt failed in an SQS
+ * receive. One table finds a message by its id in the source queue, so that a late DeleteMessage can still delete it,
+ * even after a redrive or a move. The other lists the dead letters that are still ordered by key, for redrives and
+ * statistics. A checkpoint does not store the tables, since they are rebuilt from the messages in the backlog.
  */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { hasKey } from './keyed-messages.ts'

@@ -68,7 +68,8 @@ export class KafkaGroups {
   /** The groups in the order of their creation. */
   readonly byName = new Map<string, KafkaGroup>()
   /**
-   * The members of all groups, including those that have only reserved an id, by the number that heartbeat reports use.
+   * The members of all groups, including those that have only reserved an id, by their cluster-wide `Member.number`.
+   * Nodes use these numbers to tell the state machine which members have sent them a heartbeat.
    */
   readonly members = new Map<number, Member>()
   offsets = 0

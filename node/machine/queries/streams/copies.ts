@@ -1,6 +1,6 @@
 /**
- * Estimates the disk space that a publish will need in segment files. The log stores a message once, but each stream
- * that receives the message seals its own copy.
+ * Estimates the extra disk space that a publish will need if several streams receive its messages. The log stores a
+ * message once, but each stream later writes its own copy to a segment file. Only the copies after the first count.
  */
 import { viewOf } from '../../../../wire/frame.ts'
 import { readPublishFrame } from '../../../../wire/frames/publish.ts'
