@@ -67,7 +67,7 @@ export interface PauseOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** How many messages `purge` has deleted. */
+/** The result of `purge`: how many ready messages and how many delayed messages it has deleted. */
 export interface Purged {
   /** The number of deleted ready messages. */
   readonly ready: number

@@ -34,8 +34,8 @@ const ALONE_POLL_MS = 2_000
 /** The shortest backoff of a message whose handlers are stuck. */
 const STUCK_BACKOFF_MS = 1_000
 /**
- * For this many attempts, a message whose handlers are stuck is requeued without backoff, so that it reaches another
- * client's consumer.
+ * A buffered message is requeued if all subscriptions that match it stay too busy to take another message. If other
+ * clients consume the queue, there is no backoff for this many delivery attempts, so that one of them gets it quickly.
  */
 const IMMEDIATE_ATTEMPTS = 4
 /** The maximum number of patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */

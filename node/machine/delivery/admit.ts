@@ -150,8 +150,8 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
-  // These messages share their destination, and differ only in their headers. So they need separate parts only if the
-  // queue stores headers for republishing.
+  // A queue may store each message's original destination, to republish it as a dead letter. These messages all have
+  // the same destination, so one stored value serves them all, unless it includes the headers, which may differ.
   if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {

@@ -42,8 +42,9 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
 }
 
 /**
- * Seals all tails of at least half the average size, which frees at least a quarter of the total. Sealing them together
- * is cheaper: their messages often share log entries, and a node reads each entry once for all seals of a pass.
+ * Seals the older half of each partition's tail that has at least half the average size, in ranges or in bytes. That
+ * frees about a quarter of all tails' total size, or more. Sealing them together is cheaper: their messages often share
+ * log entries, and a node reads each entry once for all seals of a pass.
  */
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state

@@ -37,7 +37,8 @@ export async function updateRedriveBindings(call: Call, topic: string, queue: st
       .command({ type: 'unbindExchange', exchange: topic, queue: to.name, key, arguments: values })
       .catch(ignoreNotFound)
   }
-  // Bind last, since a concurrent call may have chosen a queue that the loop above has just unbound.
+  // Read the redrive policy again, and bind its dead-letter queue only after the old ones are unbound. A concurrent
+  // request may have changed the policy to a queue that was just unbound, and that binding must be restored.
   const target = wanted()
   if (target === undefined || !mayUse(call, target)) return
   const binding = { key: redriveKeyOf(topic, queue, target), arguments: argumentsOf(new Map([[REDRIVE_OF, queue]])) }

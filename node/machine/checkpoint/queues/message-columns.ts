@@ -46,7 +46,12 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../fo
 
 export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
-/** The flags of metadata, besides 1 for a dead letter and 2 for a priority or key. */
+/**
+ * Bit flags that say which optional fields of a message's metadata follow in the checkpoint. In this order: original
+ * destination, published priority, enqueue time, hop and copy counts, last error, time of the first SQS receive,
+ * `movedBackAt`, and the id in the source queue. In the same number, flag 1 marks a dead letter, flag 2 says that a
+ * priority or key follows, and the bits 4 and 8 hold the crash count.
+ */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]

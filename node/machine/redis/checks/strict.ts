@@ -28,7 +28,10 @@ export function strictRejection(scope: ReadScope, { operations, isStrict }: Redi
  * reads the remainder of such a range after the transaction, when the entries would be gone.
  */
 function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
-  /** For each stream, the offset below which the later operations remove all entries. */
+  /**
+   * For each stream, the offset below which the rest of the transaction trims or deletes all entries. The operations
+   * are visited from last to first, so that each XRANGE is checked against the removals that follow it.
+   */
   const removedBelow = new Map<string, number>()
   for (const operation of operations.toReversed()) {
     const { name } = operation

@@ -27,7 +27,10 @@ export class DedupAccounts {
   readonly charactersByUser = new Tally()
   /** The number and total length of the dedup ids that were invalidated before their expiry, but still take memory. */
   readonly released = { ids: 0, characters: 0 }
-  /** The accounts that count valid dedup ids, by queue id and then by user. */
+  /**
+   * The counters of stored dedup ids, for quotas and limits, by queue id and then by user. A counter is removed when it
+   * reaches 0, or when its ids are invalidated because the queue was deleted or purged.
+   */
   readonly #open = new Map<number, Map<string, DedupAccount>>()
   #releases = 0
 
