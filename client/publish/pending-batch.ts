@@ -37,9 +37,12 @@ export class PendingBatch extends PendingCall<BatchAck> implements Outgoing {
   /** Holds the messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   readonly parts: readonly Outgoing[]
+  /** What errors call the item. */
+  readonly kind: 'batch' | 'pipeline'
 
-  constructor(builder: PublishFrameBuilder, deadlineMs: number) {
+  constructor(builder: PublishFrameBuilder, deadlineMs: number, kind: PendingBatch['kind']) {
     super(builder.length, deadlineMs)
+    this.kind = kind
     this.builder = builder
     this.parts = new Array<Outgoing>(builder.count).fill(FOLLOWER).fill(this, 0, 1)
   }

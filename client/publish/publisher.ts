@@ -260,13 +260,13 @@ export class Publisher {
    * Sends an adapter's batch as one frame. The cluster must have machine version 5. The limit of the client's buffer is
    * not checked here: the caller must wait while `isBusy` is true.
    */
-  sendBatch(builder: PublishFrameBuilder, timeoutMs: number): Promise<BatchAck> {
+  sendBatch(builder: PublishFrameBuilder, timeoutMs: number, kind: PendingBatch['kind']): Promise<BatchAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (builder.length > limits.messageBytesMax) {
-      const problem = `the batch has ${builder.length} bytes as it is stored, above the limit of ${limits.messageBytesMax}`
+      const problem = `the ${kind} has ${builder.length} bytes as it is stored, above the limit of ${limits.messageBytesMax}`
       return Promise.reject(new MeshError('PayloadTooLarge', problem))
     }
-    const item = new PendingBatch(builder, this.#context.scheduleFlush() + timeoutMs)
+    const item = new PendingBatch(builder, this.#context.scheduleFlush() + timeoutMs, kind)
     this.sequencer.push(item)
     this.#deadlines.add(item.deadlineMs)
     return item.promise
@@ -511,7 +511,8 @@ export class Publisher {
   }
 
   #late(item: Outgoing, isSent: boolean): MeshError {
-    const what = item.command?.type ?? (item.topic === '' ? 'transaction' : publishTo(item.topic))
+    const atomic = item instanceof PendingBatch ? item.kind : 'transaction'
+    const what = item.command?.type ?? (item.topic === '' ? atomic : publishTo(item.topic))
     const { code, message, isAttached } = this.#context.problem()
     if (isSent)
       return new MeshError(code, `${what}: no outcome before the deadline; ${message}`, { outcome: 'unknown' })

@@ -52,7 +52,7 @@ export class RawClient {
    * calls.
    */
   sendBatch(builder: PublishFrameBuilder, timeoutMs: number): Promise<BatchAck> {
-    return this.#session.publisher.sendBatch(builder, timeoutMs)
+    return this.#session.publisher.sendBatch(builder, timeoutMs, 'batch')
   }
 
   /**
@@ -60,7 +60,7 @@ export class RawClient {
    * returned here: the gateway of the client's node gets them as the effect `pipelineResult`.
    */
   async sendPipeline(builder: PublishFrameBuilder): Promise<void> {
-    await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs)
+    await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs, 'pipeline')
   }
 
   /** True if so many bytes are waiting for their outcome that the adapter should delay further batches. */

@@ -4,6 +4,8 @@ import { accepted } from '../../../client/message/settlement.ts'
 import { RawClient } from '../../../client/raw/raw-client.ts'
 import type { RawDelivery } from '../../../client/raw/raw-delivery.ts'
 import type { MeshError } from '../../../wire/errors.ts'
+import { encodePipeline } from '../../../wire/frames/pipeline.ts'
+import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { settlesOf } from '../support/consuming.ts'
 import { connected, lose, reopen } from '../support/scene.ts'
@@ -65,4 +67,14 @@ it('a message that arrives after its consumer was cancelled is requeued', async 
   await clock.settle()
   expect(held).toHaveLength(2)
   expect(settlesOf(node)).toEqual([[SettleOutcome.postponed, 3, 1]])
+})
+
+it.for(['batch', 'pipeline'])('the error at the deadline of a %s calls it that', async (kind) => {
+  const all = await scene()
+  await lose(all)
+  const [raw, builder] = [RawClient.of(all.client), new PublishFrameBuilder(encodePipeline([]))]
+  builder.add('', new Uint8Array(0))
+  const failure = (kind === 'batch' ? raw.sendBatch(builder, 1000) : raw.sendPipeline(builder)).catch((error) => error)
+  await all.clock.advance(60_000)
+  expect((await failure).message).toMatch(new RegExp(`^${kind}: `))
 })
