@@ -195,8 +195,9 @@ export class Executor {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       for (const step of steps) {
         if (attempt > 0) step.transaction = withoutIdRanges(step.transaction)
-        if (reads.view.needsOf(step.transaction).length === 0) continue
-        step.transaction = await withSealedIds(redis, reads.view, step.transaction, attempt, this.#output.signal)
+        const needs = reads.view.needsOf(step.transaction)
+        if (needs.length === 0) continue
+        step.transaction = await withSealedIds(redis, reads.view, step.transaction, needs, attempt, this.#output.signal)
       }
       const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Need } from '../../../../wire/redis/results.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import { errorOf } from '../errors.ts'
@@ -17,17 +18,18 @@ const ROUNDS_MAX = 32
 const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
 
 /**
- * Returns the transaction with the ids of the sealed stream entries that it needs, read from disk. `attempt` is the
- * number of times that the state machine has already rejected it for missing ids.
+ * Returns the transaction with the ids of the sealed stream entries that it needs, read from disk. `first` is what the
+ * transaction needs as it is. `attempt` is the number of times that the state machine has already rejected it for
+ * missing ids.
  */
 export async function withSealedIds(
   redis: RedisServices,
   view: SessionView,
   original: RedisTransaction,
+  first: readonly Need[],
   attempt: number,
   signal: AbortSignal,
 ): Promise<RedisTransaction> {
-  const first = view.needsOf(original)
   let transaction = original
   for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
     if (round === ROUNDS_MAX) {
