@@ -128,6 +128,7 @@ export class Machine {
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
+    if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder
     for (const queue of state.queues.values()) {
       applyTtl(state, queue)

@@ -78,8 +78,16 @@ export interface OperationFields {
   /**
    * LREM, with the elements to remove already chosen by the adapter. `messages` are elements that the list stores.
    * `pushed` are elements that earlier pushes of the transaction have added, given by their numbers in the frame.
+   *
+   * After a pop, a move or a deletion the adapter cannot know which of the equal elements are in the list. It then
+   * names all candidates, also those of other lists, and the machine removes the first `max` of them that it finds in a
+   * `search` from one end.
    */
-  remove: { readonly messages: readonly MessageHandle[]; readonly pushed?: readonly number[] | undefined }
+  remove: {
+    readonly messages: readonly MessageHandle[]
+    readonly pushed?: readonly number[] | undefined
+    readonly search?: { readonly from: ListEnd; readonly max: number } | undefined
+  }
 
   /**
    * XADD. `id` is the id of the first entry, and is generated if it is missing. `isLowest` stands for an id such as

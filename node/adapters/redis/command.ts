@@ -82,6 +82,16 @@ export interface ListChanges {
   readonly pushed: Record<ListEnd, PushedElement[]>
 }
 
+/** What is known about a list that earlier commands of the transaction have popped, moved to or deleted. */
+export interface UnpredictedList {
+  /** An upper bound of the number of elements that these commands take from the list. */
+  readonly takenMax: number
+  /** The lists whose elements may have been moved into the list. The list itself is among them if it was rotated. */
+  readonly sources: ReadonlySet<string>
+  /** The elements that the transaction has pushed to the list or to one of the sources. */
+  readonly pushed: readonly PushedElement[]
+}
+
 /** What a Redis command uses to add its operations and conditions to the next pipeline (execution/planner.ts). */
 export interface Plan {
   readonly connection: Connection
@@ -108,10 +118,10 @@ export interface Plan {
   current(name: string): Promise<Current>
   /**
    * Returns the elements that earlier commands of the transaction push to the list or remove from it. Call it before
-   * reading the list from the replica. If an earlier command changes the list in another way, this throws: the current
-   * command is then left for the next pipeline, or its EXEC fails.
+   * reading the list from the replica. If an earlier transaction of the pipeline changes the list, this throws, and the
+   * current command is left for the next pipeline.
    */
-  earlierChanges(name: string): ListChanges
+  earlierChanges(name: string): ListChanges | UnpredictedList
   /** Adds a condition for the machine to check. If the condition is not met, the commands are planned again. */
   require(condition: Condition): void
   /**

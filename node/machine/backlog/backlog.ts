@@ -325,6 +325,17 @@ export class Backlog {
     return this.#countBytes(this.#count(level, level.takeLast(), -1), -1)
   }
 
+  /** Iterates over the ranges in the order in which `takeLast` would take their messages. */
+  fromBack(): Iterable<MessageRange> {
+    return this.#defaultLevel.fromBack()
+  }
+
+  /** The range whose first message `take` would return. Undefined unless `hasNext` is true. */
+  get next(): MessageRange | undefined {
+    const [keyQueue, level] = [this.#keyed?.next, this.#firstLevel]
+    return keyQueue !== undefined && precedes(keyQueue, level) ? keyQueue.head : level?.first
+  }
+
   /** Holds messages that were published with a delay until they are due. */
   postpone(range: MessageRange, dueMs: number): void {
     this.#pending.push(dueMs, range)

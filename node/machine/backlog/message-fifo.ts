@@ -114,6 +114,15 @@ export class MessageFifo {
     return message
   }
 
+  /** Iterates over the ranges from the last to the first. The list must not change meanwhile. */
+  *fromBack(): Generator<MessageRange> {
+    if (this.#length === 0) return
+    for (const block of this.#blocks().reverse()) {
+      const head = block === this.#first ? this.#head : 0
+      for (let row = block.tail - 1; row >= head; row--) yield this.#rangeAt(block, row)
+    }
+  }
+
   /** Finds the message by its order key. */
   find(wanted: MessageRange): Found | undefined {
     if (this.#length === 0) return undefined

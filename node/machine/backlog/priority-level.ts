@@ -86,6 +86,11 @@ export class PriorityLevel {
     return this.#list.takeLast()
   }
 
+  /** Iterates over the ranges in the order in which `takeLast` would take their messages. */
+  fromBack(): Iterable<MessageRange> {
+    return this.#list.fromBack()
+  }
+
   /** The first of the messages that were not moved back. */
   get firstUnmoved(): MessageRange | undefined {
     const [plain, other] = [this.#list.first, this.#lists?.firstUnmoved]

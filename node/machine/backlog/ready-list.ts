@@ -63,6 +63,14 @@ export class ReadyList {
     return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()
   }
 
+  /** Iterates over the ranges from the last to the first. The list must not change meanwhile. */
+  *fromBack(): Generator<MessageRange> {
+    yield* this.#ready.fromBack()
+    for (const messages of [this.#returned, this.#front]) {
+      for (const copy = messages?.capture(); copy !== undefined && copy.length > 0; ) yield copy.takeLast()
+    }
+  }
+
   find(wanted: MessageRange): Found | undefined {
     if (isAtFront(wanted)) return this.#front?.find(wanted, 0)
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)

@@ -1,6 +1,6 @@
 /**
  * Checks messages before they are written to streams that track keys: the `expectedOffset` of a conditional append, and
- * the limits on keys and bytes.
+ * the limits on keys and bytes. Also refuses messages for a stream that has no Redis ids left.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -38,8 +38,9 @@ interface Planned {
   readonly lasts: Map<string, Last | undefined>
 }
 
+/** Whether `KeyWrites` must check each message on this route. */
 export function keepsKeys({ streams }: Route): boolean {
-  return streams?.some(({ kind }) => kind !== 'plain') === true
+  return streams?.some(({ kind, partitions }) => kind !== 'plain' || partitions[0]!.isOutOfIds) === true
 }
 
 /** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
@@ -116,6 +117,7 @@ export class KeyWrites {
   static foresee(state: State, { streams = [] }: Route, key: string, size: number): Rejection | undefined {
     for (const stream of streams) {
       const { maxKeys, keys, partitions } = stream
+      if (partitions[0]!.isOutOfIds) return outOfIds(stream)
       const mayForgetKey = (keys?.rows.first?.offset ?? Number.POSITIVE_INFINITY) < partitions[0]!.first
       const rejection =
         maxKeys === 0 || mayForgetKey ? undefined : new KeyWrites(state).#plan(stream, key, size, 0, false)
@@ -125,6 +127,7 @@ export class KeyWrites {
   }
 
   #reserve(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
+    if (stream.partitions[0]!.isOutOfIds) return outOfIds(stream)
     if (stream.maxKeys === 0) return undefined
     // First forget keys whose messages retention has removed, which may make room for this message's key.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
@@ -214,6 +217,10 @@ function conflict(name: string, key: string, expected: number | null, last: Last
   const text = (offset: number | null | undefined) => (typeof offset === 'number' ? `at offset ${offset}` : 'absent')
   const message = `the key '${key}' of '${name}' is ${text(last?.offset)}, not ${text(expected)}`
   return { code: 'Conflict', message, result: { keyEnd: (last?.offset ?? -1) + 1 } }
+}
+
+function outOfIds({ name }: Stream): Rejection {
+  return full(`the stream '${name}' has no ids left, since a Redis XADD has used one of the highest possible ids`)
 }
 
 function full(message: string): Rejection {

@@ -15,6 +15,7 @@ import {
   optional,
   queueByName,
   real,
+  since,
   streamByName,
   text,
   timer,
@@ -30,10 +31,17 @@ import { keyStateOf, objectAt } from './rules/key-names.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from './state/group.ts'
 import { groupsOf, groupTotalsOf } from './state/redis.ts'
 
-const entryId = converted(text, idText, (stored) => {
+function parseId(stored: string): bigint {
   ensure(isIdText(stored), 'an id of a message is invalid')
   return readId(stored)
-})
+}
+
+const entryId = converted(text, idText, parseId)
+const optionalEntryId = converted(
+  text,
+  (id: bigint | undefined) => (id === undefined ? '' : idText(id)),
+  (stored) => (stored === '' ? undefined : parseId(stored)),
+)
 
 export const redisSections = {
   lists: table({
@@ -46,11 +54,18 @@ export const redisSections = {
     restore: ({ queue, ...fields }) => Object.assign(queue, fields),
   }),
   streamIds: table({
-    columns: { stream: streamByName, lastId: entryId, maxDeletedId: entryId },
+    columns: {
+      stream: streamByName,
+      lastId: optionalEntryId,
+      maxDeletedId: entryId,
+      entryIdAtMarker: since(6, entryId, 0n),
+      isOutOfIds: since(6, flag, false),
+    },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
-        const { lastId, maxDeletedId } = stream.partitions[0]!
-        return lastId === undefined ? undefined : { stream, lastId, maxDeletedId }
+        const { lastId, maxDeletedId, entryIdAtMarker, isOutOfIds } = stream.partitions[0]!
+        const hasIds = lastId !== undefined || entryIdAtMarker > 0n
+        return hasIds ? { stream, lastId, maxDeletedId, entryIdAtMarker, isOutOfIds } : undefined
       }),
     restore: ({ stream, ...ids }) => Object.assign(partitionAt({ stream, partition: 0 }), ids),
   }),

@@ -6,12 +6,13 @@
  * Because of Kafka transactions, a partition has several end offsets. All protocols get them from this class: `stable`,
  * `readableEnd` and `confirmedEnd`, and `countFrom` for the lag.
  */
-import { ID_MAX, idAtTime } from '../../../wire/redis/entry-id.ts'
+import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import type { CompactedMessages } from './compacted.ts'
+import { idAt } from './envelope.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
-import { type LoggedRange, Tail } from './tail.ts'
+import { isMarker, type LoggedRange, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
 /**
@@ -39,6 +40,13 @@ export class Partition {
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
+  /** `lastEntryId` as of the newest Kafka transaction marker. The tail may lose that entry before another one follows. */
+  entryIdAtMarker = 0n
+  /**
+   * True once an XADD has passed `SHARED_ID_MAX`. The stream then refuses the messages of other protocols, since it may
+   * have no ids for them.
+   */
+  isOutOfIds = false
   /**
    * A grace period that keeps a stricter retention from removing messages at once. It is set when a declaration has
    * replaced a default retention and the partition exceeded the new limits. Ages count from `sinceMs` at the earliest.
@@ -246,14 +254,36 @@ export class Partition {
     return lastId ?? (typeof wallMs === 'number' ? idAtTime(wallMs) + BigInt(next - 1) : 0n)
   }
 
+  /**
+   * The Redis id of the newest message that readers can get, or could get before it was removed. Markers and the
+   * messages of open and aborted Kafka transactions have ids too, but do not count. The result may be too low if such
+   * an id is the highest, and the newest readable message has left the tail.
+   */
+  get lastEntryId(): bigint {
+    const { next, tail, entryIdAtMarker, maxDeletedId } = this
+    const rangeAt = (offset: number) => tail.range(tail.numberAt(offset))
+    const isHidden = (offset: number) => this.isAborted(offset) || (offset >= tail.first && isMarker(rangeAt(offset)))
+    if (next === 0 || (this.stable === next && !this.#transactions?.unconfirmedFrom(next - 1) && !isHidden(next - 1)))
+      return this.highestId
+    const offset = this.readableEnd - 1
+    const isKnown = offset >= Math.max(this.#first, tail.first) && !isHidden(offset)
+    const ids = [isKnown ? idAt(rangeAt(offset), offset) : 0n, entryIdAtMarker, maxDeletedId]
+    return ids.reduce((a, b) => (a > b ? a : b))
+  }
+
+  /** Sets `isOutOfIds` if the last id is too high. Call it only from machine version 6 on. */
+  checkIdsLeft(): void {
+    if ((this.lastId ?? 0n) > SHARED_ID_MAX) this.isOutOfIds = true
+  }
+
   nextId(wallMs: number): bigint {
     const [atTime, following] = [idAtTime(wallMs), this.highestId + 1n]
     return atTime > following ? atTime : following
   }
 
   /**
-   * Returns the range that is appended next with Redis stream ids from `first` on, and updates `lastId`. If the ids
-   * would exceed `ID_MAX`, they are shifted down to end there, and so repeat earlier ids.
+   * Returns the range that is appended next with Redis stream ids from `first` on, and updates `lastId`. Before
+   * machine version 6, which has `isOutOfIds`, the ids could exceed `ID_MAX`. They are then shifted down to end there.
    */
   withIds({ index, position, count, bytes, envelope }: LoggedRange, first: bigint): LoggedRange {
     const last = first + BigInt(count - 1)
@@ -356,6 +386,7 @@ export class Partition {
     const { tail } = this
     const latestMs = tail.ranges > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
     tail.append(range, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
+    if (isMarker(range) && this.gapSpans > 0) this.entryIdAtMarker = this.lastEntryId
   }
 
   /** Allocates the next offset for a compacted partition, whose messages are in `compacted`. The tail stays empty. */

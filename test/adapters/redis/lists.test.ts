@@ -46,6 +46,85 @@ it('LREM follows pushes to a new list, and other removals, in its transaction', 
   expect(repliesOf(await transaction.lrange(key, 0, -1).exec())).toEqual([3, 1, 1, 0, ['b']])
 })
 
+it.for<[string, (string | number)[][], unknown[]]>([
+  [
+    'a pop',
+    [
+      ['lpop', 'K'],
+      ['lrem', 'K', 1, 'a'],
+    ],
+    ['a', 1, ['b', 'c', 'a']],
+  ],
+  [
+    'pops of all equal elements',
+    [
+      ['lpop', 'K', 3],
+      ['rpop', 'K'],
+      ['lrem', 'K', 0, 'a'],
+    ],
+    [['a', 'b', 'a'], 'a', 0, ['c']],
+  ],
+  [
+    'a push and a pop',
+    [
+      ['rpush', 'K', 'a', 'a'],
+      ['rpop', 'K'],
+      ['lrem', 'K', -2, 'a'],
+    ],
+    [7, 'a', 2, ['a', 'b', 'a', 'c']],
+  ],
+  [
+    'a rotation',
+    [
+      ['lmove', 'K', 'K', 'LEFT', 'RIGHT'],
+      ['lrem', 'K', 2, 'a'],
+    ],
+    ['a', 2, ['b', 'c', 'a']],
+  ],
+  [
+    'a move into the list',
+    [
+      ['rpoplpush', 'O', 'K'],
+      ['lrem', 'K', 1, 'c'],
+    ],
+    ['c', 1, ['a', 'b', 'a', 'c', 'a']],
+  ],
+  [
+    'a deletion',
+    [
+      ['del', 'K'],
+      ['rpush', 'K', 'a', 'd'],
+      ['lrem', 'K', 0, 'a'],
+    ],
+    [1, 2, 1, ['d']],
+  ],
+  [
+    'a pop and an LREM',
+    [
+      ['lpop', 'K'],
+      ['lrem', 'K', 1, 'a'],
+      ['lrem', 'K', 1, 'a'],
+    ],
+    ['a', 1, 1, ['b', 'c']],
+  ],
+])('LREM follows %s in its transaction', async ([, commands, replies]) => {
+  const [redis, keys] = [redisAt(mesh()), { K: newKey(), O: newKey() } as Record<string, string>]
+  await redis.rpush(keys.K!, 'a', 'b', 'a', 'c', 'a')
+  await redis.rpush(keys.O!, 'b', 'c')
+  const all = [...commands, ['lrange', 'K', 0, -1]].map((words) => words.map((word) => keys[word] ?? word))
+  expect(repliesOf(await redis.multi(all).exec())).toEqual(replies)
+})
+
+it('LREM after a pop knows that the pop follows priorities, and makes room in a full list', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const queue = (await sdk()).queue(key)
+  await queue.declare({ maxLength: 3, overflow: 'reject' })
+  await redis.rpush(key, 'a', 'b')
+  await queue.send('a', { priority: 9 })
+  const transaction = redis.multi().lpop(key).lrem(key, -1, 'a').rpush(key, 'c', 'd').lrange(key, 0, -1)
+  expect(repliesOf(await transaction.exec())).toEqual(['a', 1, 3, ['b', 'c', 'd']])
+})
+
 it('Other clients get a job that was given back first, also if they have sent it', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   const queue = (await sdk()).queue(key)

@@ -4,6 +4,7 @@ import type { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
 import { RawClient } from '../../../client/raw/index.ts'
 import { StreamRegistrations } from '../../../node/adapters/redis/execution/stream-registrations.ts'
+import { limits } from '../../../wire/limits.ts'
 import { REDIS_CLIENT_ACTIVE_MS } from '../../../wire/redis/operations.ts'
 import { ManualClock } from '../../client/support/manual-clock.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -166,6 +167,19 @@ it('Lengths and trims count neither the markers nor the aborted records of Kafka
   await open.commit()
   const [, , third] = await redis.xrange(topic, '-', '+')
   expect([await redis.xtrim(topic, 'MINID', third![0]), ...(await lengths())]).toEqual([2, 3, 3, 3, 3])
+})
+
+it('The last generated id is that of the last entry, also if that is in a segment file', async () => {
+  const [redis, topic] = [redisAt(mesh()), newKey()]
+  await (await sdk()).stream(topic).declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
+  const id = await redis.xadd(topic, '*', 'f', 'v')
+  const producer = await connected(kafkaJsOf(mesh()).producer({ transactionalId: topic }))
+  const transaction = await producer.transaction()
+  for (let i = 0; i < 3; i++)
+    await transaction.send({ topic, messages: [{ value: 'x'.repeat(limits.segmentBytesMin) }] })
+  await transaction.abort()
+  for (const form of [[], ['FULL']])
+    expect(fieldsOf(await redis.call('XINFO', 'STREAM', topic, ...form))['last-generated-id']).toBe(id)
 })
 
 it('A group misses the entries that a trim removes, but not those that XDEL has deleted', async () => {

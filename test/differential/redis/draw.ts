@@ -163,7 +163,7 @@ export class Draw {
       isClassic
         ? [`${blocks}RPOPLPUSH`, key, other, ...timeout]
         : [`${blocks}LMOVE`, key, other, popEnd, otherEnd, ...timeout],
-      this.#isInTransaction ? ['LLEN', key] : ['LREM', key, this.#pick('0', '1', '-1', '2'), this.#value()],
+      ['LREM', key, this.#pick('0', '1', '-1', '2'), this.#value()],
       ['LRANGE', key, ...this.#pick(['0', '-1'], [index(), index()])],
       this.#pick(['LINDEX', key, index()], ['LLEN', key]),
     )

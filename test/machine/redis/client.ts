@@ -5,6 +5,7 @@ import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import {
   type IdRange,
+  type ListEnd,
   type Operation,
   type OperationFields,
   type OperationType,
@@ -160,6 +161,7 @@ export class RandomRedisClient {
       remove: () => ({
         messages: (this.handles.get(list) ?? []).filter(() => random.chance(0.5)),
         pushed: random.maybe(0.5, [0], [1, 2, 4]),
+        search: random.maybe(0.4, { from: random.oneOf<ListEnd>('left', 'right'), max: random.oneOf(0, 1, 2, 9) }),
       }),
       append: () => ({
         count: random.oneOf(1, 1, 4),

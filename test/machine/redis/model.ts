@@ -167,7 +167,9 @@ function onList(operation: Operation<'peek' | 'remove'>, list: List | undefined)
   const { messages = [] } = list ?? {}
   if (operation.type === 'remove') {
     const named = operation.messages.map(({ index, position }) => `${index} ${position}`)
-    if (list !== undefined) list.messages = messages.filter((each) => !named.includes(each))
+    const { from, max } = operation.search ?? {}
+    const found = (from === 'right' ? messages.toReversed() : messages).filter((each) => named.includes(each))
+    if (list !== undefined) list.messages = messages.filter((each) => !found.slice(0, max).includes(each))
     return { count: messages.length - (list?.messages.length ?? 0) }
   }
   const { start, stop } = operation

@@ -124,6 +124,7 @@ class Moves {
     const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
     const messages = [...operation.messages, ...pushed].filter(
       (handle) =>
+        operation.search !== undefined ||
         (this.#lastMove.get(`${handle.index} ${handle.position}`) ?? 0) <= (this.#listedAfter.get(handle) ?? 0),
     )
     return { ...operation, messages }

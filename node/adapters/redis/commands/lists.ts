@@ -5,8 +5,8 @@ import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, integer, timeoutMs, word } from '../arguments.ts'
 import { NO_ARRAY } from '../codec/replies.ts'
-import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
-import { error, refusal, succeeded, syntaxError, wrongArity } from '../errors.ts'
+import type { Answer, Commands, Plan, PlannedCommand, UnpredictedList } from '../command.ts'
+import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
@@ -141,6 +141,7 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
   const [count, name] = [integer(args[2]), plan.name(args[1])]
   const earlier = plan.earlierChanges(name)
+  if ('sources' in earlier) return lremBySearch(plan, name, count, args[3]!, earlier)
   const removed = new Set(earlier.removed.map(keyOfHandle))
   await reads.catchUp()
   const { messages } = succeeded(reads.one({ type: 'peek', name, start: 0, stop: -1 }))
@@ -155,19 +156,10 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const [near, far] = count < 0 ? (['right', 'left'] as const) : (['left', 'right'] as const)
   const before = equalPushedAt(near).reverse().slice(0, most)
   const storedMax = most - before.length
-  const equal: MessageHandle[] = []
-  const checkCount = (pushed: number) => {
-    if (removed.size + equal.length + pushed <= limits.removedMessagesMax) return
-    throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
-  }
-  for (let first = 0; first < ordered.length && equal.length < storedMax; first += COMPARED_MAX) {
-    const part = ordered.slice(first, first + COMPARED_MAX)
-    const values = await stringsOf(reads, part)
-    equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, storedMax - equal.length))
-    checkCount(before.length)
-  }
+  const equal = await findEqual(reads, ordered, args[3]!, storedMax)
   const pushed = [...before, ...equalPushedAt(far).slice(0, storedMax - equal.length)]
-  checkCount(pushed.length)
+  if (removed.size + equal.length + pushed.length > limits.removedMessagesMax)
+    throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
   // Outside a transaction, LREM can take effect as of the time of the read. In a transaction, a search that has found
   // fewer than `count` elements is valid only if the list has not changed since.
   const isComplete = equal.length === storedMax || !plan.isTransaction
@@ -175,6 +167,56 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   plan.require({ name, messages: equal, version: isComplete ? undefined : version })
   const result = plan.add({ type: 'remove', name, messages: equal, ...(pushed.length > 0 && { pushed }) })
   return () => succeeded(result()).count
+}
+
+/**
+ * LREM after a pop, a move or a deletion of its transaction. The adapter names the equal elements that may be in the
+ * list by then, and the machine searches the list for them.
+ */
+async function lremBySearch(
+  plan: Plan,
+  name: string,
+  count: number,
+  value: Buffer,
+  list: UnpredictedList,
+): Promise<Answer> {
+  const { reads } = plan
+  const { takenMax, sources } = list
+  await reads.catchUp()
+  const max = Math.abs(count) || Number.MAX_SAFE_INTEGER
+  const pushed = list.pushed.filter(({ message }) => value.equals(stringOf(message))).map(({ number }) => number)
+  const messages: MessageHandle[] = []
+  for (const each of new Set([name, ...sources])) {
+    const peeked = reads.one({ type: 'peek', name: each, start: 0, stop: -1 })
+    const { version } = reads.describe(each)
+    const stored = hasFailed(peeked, 'wrongKind') ? [] : succeeded(peeked).messages
+    const most = sources.has(each) ? Number.POSITIVE_INFINITY : max + takenMax
+    const equal = await findEqual(reads, count < 0 ? stored.toReversed() : stored, value, most)
+    messages.push(...equal)
+    if (messages.length + pushed.length > limits.removedMessagesMax)
+      throw refusal(`LREM after a pop or a move can choose among ${limits.removedMessagesMax} equal elements`)
+    plan.require(equal.length === most ? { name: each, messages: equal } : { name: each, version })
+  }
+  const result = plan.add({
+    type: 'remove',
+    name,
+    messages,
+    pushed,
+    search: { from: count < 0 ? 'right' : 'left', max },
+  })
+  return () => succeeded(result()).count
+}
+
+/** Returns the first `most` elements that equal the value. Stops early once there are more than one LREM may remove. */
+async function findEqual(reads: Reads, elements: readonly MessageHandle[], value: Buffer, most: number) {
+  const equal: MessageHandle[] = []
+  const wanted = Math.min(most, limits.removedMessagesMax + 1)
+  for (let first = 0; first < elements.length && equal.length < wanted; first += COMPARED_MAX) {
+    const part = elements.slice(first, first + COMPARED_MAX)
+    const values = await stringsOf(reads, part)
+    equal.push(...part.filter((_, i) => value.equals(values[i]!)))
+  }
+  return equal.slice(0, wanted)
 }
 
 function keyOfHandle({ index, position, orderIndex, orderNumber }: MessageHandle): string {

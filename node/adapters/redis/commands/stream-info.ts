@@ -49,16 +49,20 @@ function pending(plan: Plan, args: Args): Answer {
     ])
 }
 
-/** The general fields of XINFO STREAM. Clients also expect those about Redis's radix tree, which are reported as 0. */
+/**
+ * The general fields of XINFO STREAM. Clients also expect those about Redis's radix tree, which are reported as 0.
+ * `lastEntryId` corrects the machine's `lastId`, which may be too low if the last entry is in a segment file.
+ */
 function streamFields(
   { length, lastId, maxDeletedId, added }: Results['inspect'],
   firstId = 0n,
+  lastEntryId = 0n,
 ): Record<string, Reply> {
   return {
     length,
     'radix-tree-keys': 0,
     'radix-tree-nodes': 0,
-    'last-generated-id': idText(lastId),
+    'last-generated-id': idText(lastId > lastEntryId ? lastId : lastEntryId),
     'max-deleted-entry-id': idText(maxDeletedId),
     'entries-added': added,
     'recorded-first-entry-id': idText(firstId),
@@ -78,7 +82,7 @@ function stream(plan: Plan, args: Args): Answer {
     const info = succeeded(result())
     const [[first], [last]] = [(await ends[0]!()).entries, (await ends[1]!()).entries]
     return mapOf({
-      ...streamFields(info, first?.id),
+      ...streamFields(info, first?.id, last?.id),
       groups: info.groupCount,
       'first-entry': first === undefined ? null : replyOfEntry(first),
       'last-entry': last === undefined ? null : replyOfEntry(last),
@@ -94,6 +98,7 @@ function fullStream(plan: Plan, args: Args): Answer {
   const name = plan.name(args[2])
   const result = plan.add({ type: 'inspect', name, depth: 2, max: count })
   const read = planRange(plan, name, { from: 0n, to: ID_MAX, count })
+  const readLast = planRange(plan, name, { from: 0n, to: ID_MAX, count: 1, isReversed: true })
   const consumerOf = ({ name, idleMs, inactiveMs, pending, entries }: Omit<ConsumerRow, 'name'> & { name: Buffer }) =>
     mapOf({
       name,
@@ -105,6 +110,7 @@ function fullStream(plan: Plan, args: Args): Answer {
   return async () => {
     const info = succeeded(result())
     const { entries } = await read()
+    const [last] = (await readLast()).entries
     const groups = sorted(info.groups).map((group) =>
       mapOf({
         name: group.name,
@@ -119,7 +125,7 @@ function fullStream(plan: Plan, args: Args): Answer {
         consumers: sorted(group.consumers).map(consumerOf),
       }),
     )
-    return mapOf({ ...streamFields(info, entries[0]?.id), entries: entries.map(replyOfEntry), groups })
+    return mapOf({ ...streamFields(info, entries[0]?.id, last?.id), entries: entries.map(replyOfEntry), groups })
   }
 }
 

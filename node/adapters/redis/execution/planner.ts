@@ -23,7 +23,7 @@ import {
 import type { Result } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
-import type { Answer, Connection, ListChanges, Plan, Request } from '../command.ts'
+import type { Answer, Connection, ListChanges, Plan, PushedElement, Request, UnpredictedList } from '../command.ts'
 import { error, errorOf, quoted, Refusal, refusal } from '../errors.ts'
 import { nameOf } from '../names.ts'
 import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
@@ -268,7 +268,7 @@ export class Planner implements Plan {
     return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs), isDeclared }
   }
 
-  earlierChanges(name: string): ListChanges {
+  earlierChanges(name: string): ListChanges | UnpredictedList {
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
     const { operations, messages } = this.#step
@@ -281,7 +281,8 @@ export class Planner implements Plan {
       if ('count' in each) end += each.count
       if (!isChange(each) || (each.type === 'expire' && !deletesKey(each))) continue
       if (each.type === 'remove') changes.removed.push(...each.messages)
-      else if (each.type !== 'push' || !mayFollowPush) dependOn(name)
+      else if (!mayFollowPush) dependOn(name)
+      else if (each.type !== 'push') return unpredicted(name, this.#step)
       else {
         for (let number = first; number < end; number++) {
           if (!gone.has(number)) changes.pushed[each.end].push({ number, message: messages[number]!.message })
@@ -314,6 +315,26 @@ export class Planner implements Plan {
     if (messages.length === 0) builder.add('', new Uint8Array(0))
     return builder
   }
+}
+
+function unpredicted(name: string, { operations, messages }: Step): UnpredictedList {
+  const sources = new Set<string>()
+  const reaches = (list: string) => list === name || sources.has(list)
+  let takenMax = 0
+  for (const each of operations.toReversed()) {
+    if (each.type === 'remove' && each.name === name) takenMax += each.messages.length
+    if (each.type !== 'pop') continue
+    const popped = [each.name, ...(each.others ?? [])]
+    if (popped.includes(name)) takenMax += each.max
+    if (each.to !== undefined && reaches(each.to.name)) for (const source of popped) sources.add(source)
+  }
+  const pushed: PushedElement[] = []
+  let number = 0
+  for (const each of operations) {
+    for (const end = number + (('count' in each) ? each.count : 0); number < end; number++)
+      if (each.type === 'push' && reaches(each.name)) pushed.push({ number, message: messages[number]!.message })
+  }
+  return { takenMax, sources, pushed }
 }
 
 function dependOn(name: string): never {

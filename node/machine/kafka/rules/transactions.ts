@@ -61,8 +61,10 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
   for (const key of transaction.partitions) {
     const [name, number] = splitPartitionKey(key)
     const stream = state.streams.get(name)
-    if (stream?.partitions[number] !== undefined)
-      work += appendMarker(context, stream, number, producer.id, isCommitted)
+    const partition = stream?.partitions[number]
+    // A partition without Redis ids has refused the transaction's records, and has no id for a marker either.
+    if (partition === undefined || (partition.isOutOfIds && !partition.transactions.open.has(producer.id))) continue
+    work += appendMarker(context, stream!, number, producer.id, isCommitted)
   }
   if (!isCommitted) {
     for (const { count } of transaction.held) producers.heldMessages -= count
@@ -122,7 +124,8 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
     if ('code' in routed) continue
     for (const queue of routed.queues) enqueueLogged(context, queue, range)
     for (const stream of routed.streams ?? []) {
-      if (stream.name === topic) continue
+      // A stream without Redis ids would have refused the records, so it was bound to the topic only after they came.
+      if (stream.name === topic || stream.partitions[0]!.isOutOfIds) continue
       const partition = partitionOf(key, 0, stream.partitions.length)
       appendRange(context, stream, partition, range)
     }

@@ -7,10 +7,11 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { withEstimatedSize } from '../../state/size-estimate.ts'
 import { Queue, type Route } from '../../state/state.ts'
 import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
-import { othersOf } from '../commands/streams.ts'
+import { lastIdsRejection, othersOf } from '../commands/streams.ts'
 import { ensureStore } from '../commands/values.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { removalsOf } from './removals.ts'
+import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
 export function capacityRejection(scope: WriteScope, operations: readonly Operation[]): Rejection | undefined {
@@ -28,6 +29,7 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
     } else if (type === 'push') {
       for (; i < end; i++) rejection ??= lists.push(name, frame.countedSize(i))
     } else if (type === 'append') {
+      rejection = lastIdsRejection(state, operation)
       const others = othersOf(state, name)
       for (; isStored(others) && i < end; i++) {
         rejection ??= keys.reserve(others, frame, i, undefined, false) ?? lists.route(others, frame.countedSize(i))
@@ -50,12 +52,19 @@ class ListCapacity {
    * part of the state.
    */
   #placeholders: Map<string, Queue> | undefined
+  /** Undefined if the transaction has no LREM and no size is limited, and before machine version 6. */
+  readonly #taken: TakenElements | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {
     this.#scope = scope
     this.#capacity = new Capacity(scope.context, scope.session, [])
-    if (operations.length === 1 || !scope.state.rules.countsNetListGrowth) return
-    for (const [queue, { messages, bytes }] of removalsOf(scope.state, operations))
+    const { state } = scope
+    if (!state.rules.countsNetListGrowth) return
+    const limitsBytes = state.byteLimits > 0 || state.overrides.limitsBytes
+    if (operations.some(({ type }) => type === 'remove' || (type === 'pop' && limitsBytes)))
+      this.#taken = takenElements(scope, operations)
+    if (operations.length === 1) return
+    for (const [queue, { messages, bytes }] of removalsOf(state, operations, this.#taken))
       this.#capacity.free(queue, messages, bytes)
   }
 
@@ -74,10 +83,13 @@ class ListCapacity {
 
   /**
    * Reserves capacity in the target list of a move such as LMOVE. The move may pop from any of its sources, so the
-   * largest one counts. The size of a list's oldest message serves as the estimate for all its messages.
+   * longest one counts. Before machine version 6, the size of a list's oldest message is the estimate for all its
+   * messages.
    */
-  move({ name: first, others = [], max }: Operation<'pop'>, to: string): Rejection | undefined {
+  move(operation: Operation<'pop'>, to: string): Rejection | undefined {
     const { state } = this.#scope
+    const { name: first, others = [], max } = operation
+    const elements = this.#taken?.get(operation)
     let [count, bytes] = [0, 0]
     for (const name of [first, ...others]) {
       if (name === to) continue
@@ -88,7 +100,8 @@ class ListCapacity {
       bytes = Math.max(bytes, oldest?.bytes ?? 0, added?.bytes ?? 0)
     }
     let rejection: Rejection | undefined
-    for (let moved = 0; moved < Math.min(max, count); moved++) rejection ??= this.push(to, bytes)
+    for (let moved = 0; moved < Math.min(max, count); moved++)
+      rejection ??= this.push(to, elements === undefined ? bytes : (elements[moved]?.movedBytes ?? 0))
     return rejection
   }
 

@@ -1,10 +1,9 @@
 /** Predicts what a transaction removes from lists, so that a full list accepts a transaction that does not make it grow. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import type { MessageRange } from '../../backlog/order-key.ts'
-import { locate } from '../../lifecycle/single-messages.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { kindOf, visibleKindOf } from '../commands/keys.ts'
 import { countThatFits, poppable } from '../commands/lists.ts'
+import type { Element, TakenElements } from './taken-elements.ts'
 
 interface Removal {
   readonly messages: number
@@ -15,13 +14,17 @@ interface Removal {
  * Returns how many elements and bytes the operations remove from each list. Counts only elements that are in the lists
  * now, and only operations that nothing is known to prevent.
  */
-export function removalsOf(state: State, operations: readonly Operation[]): Map<Queue, Removal> {
+export function removalsOf(
+  state: State,
+  operations: readonly Operation[],
+  taken: TakenElements | undefined,
+): Map<Queue, Removal> {
   const removals = new Map<Queue, Removal>()
   for (const operation of operations) {
     const queue = state.queues.get(operation.name)
     if (queue === undefined || operation.isChained || visibleKindOf(state, queue.name) !== 'list') continue
     const before = removals.get(queue) ?? { messages: 0, bytes: 0 }
-    const { messages, bytes } = removalOf(state, queue, operation, before.messages)
+    const { messages, bytes } = removalOf(state, queue, operation, before.messages, taken?.get(operation) ?? [])
     removals.set(queue, {
       messages: Math.min(queue.backlog.waiting, before.messages + messages),
       bytes: Math.min(queue.backlog.waitingBytes, before.bytes + bytes),
@@ -30,17 +33,19 @@ export function removalsOf(state: State, operations: readonly Operation[]): Map<
   return removals
 }
 
-function removalOf(state: State, queue: Queue, operation: Operation, removedBefore: number): Removal {
+function removalOf(
+  state: State,
+  queue: Queue,
+  operation: Operation,
+  removedBefore: number,
+  elements: readonly Element[],
+): Removal {
   const { backlog } = queue
   if (operation.type === 'delete') return { messages: backlog.waiting, bytes: backlog.waitingBytes }
-  if (operation.type === 'remove') {
-    const ready = operation.messages.map((handle) => locate(queue, handle)).filter((found) => found?.is === 'ready')
-    return { messages: ready.length, bytes: ready.reduce((sum, found) => sum + sizeOf(found!.range), 0) }
-  }
+  if (operation.type === 'remove') return { messages: elements.length, bytes: sizeOf(elements) }
   if (operation.type !== 'pop' || !isPopAllowed(state, queue, operation)) return { messages: 0, bytes: 0 }
   const messages = Math.max(0, Math.min(operation.max, countThatFits(queue), poppable(state, queue) - removedBefore))
-  // The size of the list's oldest element serves as the estimate for each popped element, as it does for a move.
-  return { messages, bytes: messages * sizeOf(backlog.oldest) }
+  return { messages, bytes: sizeOf(elements.slice(0, messages)) }
 }
 
 function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, to }: Operation<'pop'>): boolean {
@@ -49,6 +54,6 @@ function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, t
   return to === undefined || (to.name !== name && ['none', 'list'].includes(kindOf(state, to.name)))
 }
 
-function sizeOf(range: MessageRange | undefined): number {
-  return range?.metadata?.bytes ?? 0
+function sizeOf(elements: readonly Element[]): number {
+  return elements.reduce((sum, { bytes }) => sum + bytes, 0)
 }

@@ -79,7 +79,7 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
     waitMs: checkedOnUse,
   },
   peek: { start: Number.isSafeInteger, stop: Number.isSafeInteger },
-  remove: { messages, pushed: checkedOnUse },
+  remove: { messages, pushed: checkedOnUse, search: checkedOnUse },
   append: { count, creates: flag, id: optional(id), isLowest: optional(flag) },
   trim: { length: optional(whole), id: optional(id), max: optional(whole) },
   erase: { ids },
@@ -154,6 +154,13 @@ const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
  */
 export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
   return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
+}
+
+const search = fields({ from: end, max: whole })
+
+/** Returns the `search` of an LREM. Undefined before machine version 6, or if the field is missing or invalid. */
+export function searchOf(rules: Rules, operation: Operation<'remove'>): Operation<'remove'>['search'] {
+  return rules.usesBothListEnds && search(operation.search as Value) ? operation.search : undefined
 }
 
 /** The number of the frame's messages that the operation uses. */

@@ -15,7 +15,7 @@ import { listLength } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
 import { groupsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
-import { pushedOf } from './validate.ts'
+import { pushedOf, searchOf } from './validate.ts'
 
 /** The work for each key name, and for each row that is changed or returned. A row that is only inspected costs 1. */
 const ROW_WORK = 8
@@ -52,8 +52,10 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
       )
     case 'peek':
       return 2 * Math.min(lengthOf(operation.name), limits.peekedMessagesMax)
-    case 'remove':
-      return SINGLE_MESSAGE_WORK * (operation.messages.length + pushedOf(state.rules, operation).length)
+    case 'remove': {
+      const searched = searchOf(state.rules, operation) === undefined ? 0 : lengthOf(operation.name)
+      return SINGLE_MESSAGE_WORK * (operation.messages.length + pushedOf(state.rules, operation).length) + 2 * searched
+    }
     case 'append': {
       const others = othersOf(state, operation.name)
       return others.cost + operation.count * (1 + ROW_WORK * countOf(others))

@@ -7,7 +7,6 @@ import type { Operation, OperationType } from '../../../../wire/redis/operations
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import type { Stream } from '../../state/state.ts'
-import { idAt } from '../../stream/envelope.ts'
 import { recordProgress } from '../counters.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/group.ts'
 import { groupsOf, groupTotalsOf } from '../state/redis.ts'
@@ -61,11 +60,11 @@ export const xgroupSetId = onGroup<'moveGroup'>((scope, found, { after }) => {
 
 function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup, after: string | undefined): void {
   recordProgress(context.state, entries.partition, group)
-  const { highestId, stable, next, tail } = entries.partition
-  if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
-    // A group at `$` starts before an open Kafka transaction, whose records count as new when it commits. If the id
-    // before that offset is in a segment file, `lastId` is 0. That is harmless, since reads use the offset.
-    group.lastId = stable > tail.first ? idAt(tail.range(tail.numberAt(stable - 1)), stable - 1) : 0n
+  const { highestId, stable } = entries.partition
+  if (after === undefined && context.state.rules.countsConfirmedMessages) {
+    // A group at `$` starts before an open Kafka transaction, whose records count as new when it commits. If the last
+    // entry is in a segment file, `lastId` may be too low. That is harmless, since reads use the offset.
+    group.lastId = entries.partition.lastEntryId
     group.offset = stable
   } else {
     group.lastId = after === undefined ? highestId : readId(after)

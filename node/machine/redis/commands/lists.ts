@@ -27,7 +27,7 @@ import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
 import type { Queue, State } from '../../state/state.ts'
-import { pushedOf } from '../checks/validate.ts'
+import { pushedOf, searchOf } from '../checks/validate.ts'
 import { recountAsPopped, recountAsRouted } from '../counters.ts'
 import { keyExpiresMs, keyStateOf } from '../rules/key-names.ts'
 import { existingKeyState } from '../state/key-state.ts'
@@ -267,6 +267,24 @@ function handlesOfPushed({ context, pushed }: WriteScope, message: number): Mess
   return [handleOf(partOf(range, position - range.position, 1))]
 }
 
+/** Returns the handles of the first `max` elements, counted from the end `from`, whose messages are among the candidates. */
+function findElements(
+  queue: Queue,
+  candidates: readonly Pick<MessageHandle, 'index' | 'position'>[],
+  { from, max }: NonNullable<Operation<'remove'>['search']>,
+): MessageHandle[] {
+  const positions = new Map<number, Set<number>>()
+  for (const { index, position } of candidates) positions.set(index, (positions.get(index) ?? new Set()).add(position))
+  const found: MessageRange[] = []
+  for (const range of oldestRanges(queue, listLength(queue))) {
+    const wanted = positions.get(range.index)
+    for (let i = 0; wanted !== undefined && i < range.count; i++)
+      if (wanted.has(range.position + i)) found.push(partOf(range, i, 1))
+  }
+  if (from === (queue.pushedAt ?? 'right')) found.reverse()
+  return found.slice(0, Math.min(max, candidates.length)).map(handleOf)
+}
+
 export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
   const { state } = scope
   const { name, messages } = operation
@@ -274,8 +292,9 @@ export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<
   if (kind !== 'list') return kind === 'none' ? { count: 0 } : wrongKind
   const queue = state.queues.get(name)!
   const pushed = pushedOf(state.rules, operation).flatMap((message) => handlesOfPushed(scope, message))
+  const [named, search] = [[...messages, ...pushed], searchOf(state.rules, operation)]
   let count = 0
-  for (const handle of [...messages, ...pushed]) {
+  for (const handle of search === undefined ? named : findElements(queue, named, search)) {
     const found = locate(queue, handle)
     if (found?.is !== 'ready' && found?.is !== 'possiblePoison') continue
     removeWaiting(state, queue, found)

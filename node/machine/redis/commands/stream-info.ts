@@ -41,7 +41,7 @@ export function xinfo({ state, nowMs }: ReadScope, operation: Operation<'inspect
   return {
     length: streamLength(state, partition),
     added: storedBelow(state, partition, partition.next),
-    lastId: partition.highestId,
+    lastId: state.rules.countsConfirmedMessages ? partition.lastEntryId : partition.highestId,
     maxDeletedId: partition.maxDeletedId,
     groupCount: redisGroups.size,
     groups: Array.from(depth < 1 ? [] : named ? [named] : redisGroups.values(), groupRow),

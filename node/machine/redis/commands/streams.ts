@@ -1,16 +1,18 @@
 /** XADD, XTRIM, XDEL and XRANGE. */
 
 import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
-import { ID_MAX, readId } from '../../../../wire/redis/entry-id.ts'
+import { ID_MAX, readId, SHARED_ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import { type Operation, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { Failure, Result } from '../../../../wire/redis/results.ts'
 import { liftDefaultRetention } from '../../commands/defaults.ts'
+import { precondition } from '../../commands/result.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { appendRange, applyRetention, partitionFor, rangesOf } from '../../delivery/streams.ts'
 import { deleteQueue } from '../../lifecycle/queues.ts'
 import { route } from '../../routing/route.ts'
+import type { Rejection } from '../../state/outcomes.ts'
 import type { Route, State, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { recountAsRouted } from '../counters.ts'
@@ -65,9 +67,24 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
     for (const queue of queues) enqueueLogged(context, queue, range)
     done += range.count
   }
+  if (state.rules.refusesLockOuts) stream.partitions[0]!.checkIdsLeft()
   state.totals.published += count
   recountAsRouted(state, count * queues.length)
   return { id: first }
+}
+
+/**
+ * Rejects an XADD that would use up the stream's ids while messages that the cluster has accepted may still need one:
+ * delayed messages, and the records and markers of Kafka transactions.
+ */
+export function lastIdsRejection(state: State, { name, id, count }: Operation<'append'>): Rejection | undefined {
+  const stream = state.rules.refusesLockOuts ? state.streams.get(name) : undefined
+  if (stream === undefined) return undefined
+  const partition = stream.partitions[0]!
+  const isBound = state.streamTotals.openSpans > 0 && stream.bindings.size > 0
+  if (stream.delayed === 0 && partition.openSpans === 0 && !isBound) return undefined
+  if ((id === undefined ? partition.highestId : readId(id)) + BigInt(count) <= SHARED_ID_MAX) return undefined
+  return precondition(`the id would leave '${name}' no ids for its delayed messages or for open Kafka transactions`)
 }
 
 function firstIdOf(

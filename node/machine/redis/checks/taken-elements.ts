@@ -1,0 +1,155 @@
+/**
+ * Predicts which list elements each pop, move and LREM of a transaction takes, so that the checks of `maxBytes` can
+ * count their sizes before anything is applied. Among messages with keys only the next one is known. The later ones are
+ * assumed to follow by priority and age, although their keys take turns.
+ */
+import { limits } from '../../../../wire/limits.ts'
+import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
+import { levelOf } from '../../backlog/backlog.ts'
+import { hasKey } from '../../backlog/keyed-messages.ts'
+import { isPossiblePoison, roundedSize } from '../../backlog/message-metadata.ts'
+import { enqueuedAt, type MessageRange, numberOf, partOf } from '../../backlog/order-key.ts'
+import { locate } from '../../lifecycle/single-messages.ts'
+import { oldestRanges } from '../../queries/peek.ts'
+import { withEstimatedSize } from '../../state/size-estimate.ts'
+import type { Queue } from '../../state/state.ts'
+import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
+import { othersOf } from '../commands/streams.ts'
+import { messagesOf, pushedOf, searchOf } from './validate.ts'
+
+export interface Element {
+  /** The size with which the element counts in its list. It is 0 if the size was not stored. */
+  readonly bytes: number
+  /** The size with which the element counts in a list to which it is moved. */
+  readonly movedBytes: number
+  /** If the transaction has pushed the element: its number in the frame. */
+  readonly number?: number
+}
+
+export type TakenElements = ReadonlyMap<Operation, readonly Element[]>
+
+export function takenElements({ state, frame, message }: WriteScope, operations: readonly Operation[]): TakenElements {
+  const lists = new Map<string, PredictedList>()
+  const listAt = (name: string) => {
+    if (!lists.has(name)) {
+      lists.set(name, new PredictedList(objectKindOf(state, name) === 'list' ? state.queues.get(name) : undefined))
+    }
+    return lists.get(name)!
+  }
+  const taken = new Map<Operation, Element[]>()
+  let number = message
+  for (const operation of operations) {
+    const { type, name } = operation
+    const queues = type === 'append' ? othersOf(state, name).queues : []
+    for (const end = number + messagesOf(operation); number < end; number++) {
+      const bytes = roundedSize(frame.countedSize(number))
+      const element = { bytes, movedBytes: bytes, number }
+      if (type === 'push') listAt(name).add(operation.end, element)
+      for (const queue of queues) listAt(queue.name).add(queue.pushedAt ?? 'right', element)
+    }
+    if (type === 'delete') lists.set(name, new PredictedList(undefined))
+    else if (type === 'remove') {
+      const most = searchOf(state.rules, operation)?.max ?? Number.POSITIVE_INFINITY
+      taken.set(operation, listAt(name).remove(operation, pushedOf(state.rules, operation), most))
+    } else if (type === 'pop') {
+      const { others = [], end, max, to } = operation
+      const source = [name, ...others].map(listAt).find(({ length }) => length > 0)
+      const popped = Array.from({ length: Math.min(max, source?.length ?? 0) }, () => source!.pop(end))
+      if (to !== undefined)
+        for (const { movedBytes } of popped) listAt(to.name).add(to.end, { bytes: movedBytes, movedBytes })
+      taken.set(operation, popped)
+    }
+  }
+  return taken
+}
+
+/** A list as the transaction changes it. The stored elements are read only as far as they are taken. */
+class PredictedList {
+  readonly #queue: Queue | undefined
+  /** The number of stored elements that are left, and the order keys of those that are gone. */
+  #stored: number
+  readonly #gone = new Set<string>()
+  #fromFront: Iterator<MessageRange, void> | undefined
+  #fromBack: Iterator<MessageRange, void> | undefined
+  /** The elements that the transaction adds at each end, the outermost one last. */
+  readonly #added: Record<ListEnd, Element[]> = { left: [], right: [] }
+
+  constructor(queue: Queue | undefined) {
+    this.#queue = queue
+    this.#stored = queue === undefined ? 0 : listLength(queue)
+  }
+
+  get length(): number {
+    return this.#stored + this.#added.left.length + this.#added.right.length
+  }
+
+  add(end: ListEnd, element: Element): void {
+    this.#added[end].push(element)
+  }
+
+  /** Takes the element at this end. The list must not be empty. */
+  pop(end: ListEnd): Element {
+    const outermost = this.#added[end].pop()
+    if (outermost !== undefined) return outermost
+    if (this.#stored === 0) return this.#added[end === 'left' ? 'right' : 'left'].shift()!
+    const queue = this.#queue!
+    this.#fromFront ??= fromFront(queue)
+    this.#fromBack ??= fromBack(queue)
+    const messages = end === queue.pushedAt && queue.backlog.isPlainList ? this.#fromBack : this.#fromFront
+    for (let next = messages.next(); !next.done; next = messages.next()) {
+      const element = this.#take(next.value)
+      if (element !== undefined) return element
+    }
+    return { bytes: 0, movedBytes: 0 }
+  }
+
+  /** Takes up to `most` of the elements that an LREM names, and returns those that count toward the list's limits. */
+  remove({ messages }: Operation<'remove'>, pushed: readonly number[], most: number): Element[] {
+    const removed: Element[] = []
+    for (const handle of messages) {
+      const found = this.#queue && removed.length < most ? locate(this.#queue, handle) : undefined
+      const element = found?.is === 'ready' ? this.#take(found.range) : undefined
+      if (element !== undefined) removed.push(element)
+    }
+    const numbers = new Set<number | undefined>(pushed.slice(0, most - removed.length))
+    for (const end of numbers.size > 0 ? (['left', 'right'] as const) : [])
+      this.#added[end] = this.#added[end].filter(({ number }) => !numbers.has(number))
+    return removed
+  }
+
+  /** Takes the first message of the range. Returns undefined if it is gone already. */
+  #take(range: MessageRange): Element | undefined {
+    const orderKey = `${enqueuedAt(range)} ${numberOf(range)}`
+    if (this.#gone.has(orderKey)) return undefined
+    this.#gone.add(orderKey)
+    this.#stored--
+    const { metadata } = range
+    return { bytes: metadata?.bytes ?? 0, movedBytes: withEstimatedSize(this.#queue!, metadata)?.bytes ?? 0 }
+  }
+}
+
+/** Iterates over single messages in the order of pops at the front. A message may come more than once. */
+function* fromFront(queue: Queue): Generator<MessageRange, void> {
+  const next = queue.backlog.firstPossiblePoison ?? queue.backlog.next
+  if (next !== undefined) yield next
+  const rank = ({ metadata }: MessageRange) => (isPossiblePoison(metadata) ? limits.priorityMax + 1 : levelOf(metadata))
+  for (let most = 4; most < 4 * listLength(queue); most *= 4) {
+    // The ranges have the first `most` messages of each priority, and the oldest `most` with keys. Further messages
+    // with keys must not count, since they may differ between replicas.
+    const ranges: MessageRange[] = []
+    let keyed = most
+    for (const range of oldestRanges(queue, most)) {
+      const count = hasKey(range.metadata) ? Math.min(range.count, keyed) : range.count
+      if (hasKey(range.metadata)) keyed -= count
+      ranges.push(partOf(range, 0, count))
+    }
+    let left = most
+    for (const range of ranges.sort((a, b) => rank(b) - rank(a))) {
+      for (let i = 0; i < range.count && left > 0; i++, left--) yield partOf(range, i, 1)
+    }
+  }
+}
+
+function* fromBack({ backlog }: Queue): Generator<MessageRange, void> {
+  for (const range of backlog.fromBack()) for (let i = range.count - 1; i >= 0; i--) yield partOf(range, i, 1)
+}
