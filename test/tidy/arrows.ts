@@ -111,6 +111,12 @@ export const areas: readonly Area[] = [
     may: words('wire logging'),
     packages: { node: ['node/config'], zod: ['node/config'] },
   },
+  {
+    name: 'record-batches',
+    folder: 'node/record-batches',
+    may: ['wire'],
+    packages: Object.fromEntries(words('node fzstd lz4-napi snappyjs').map((name) => [name, ['node/record-batches']])),
+  },
   nodeArea('storage', '', { packages: { node: ['node'], level: ['node'] } }),
   nodeArea('net', 'ws', { packages: { node: ['node'], ws: ['node/net/frame-socket.ts'] } }),
   nodeArea('peers', 'ws net', {
@@ -120,11 +126,15 @@ export const areas: readonly Area[] = [
     },
   }),
   nodeArea('disk', 'peers'),
-  nodeArea('replica', 'machine storage peers disk', { packages: { croner: ['node/replica/cron-times.ts'] } }),
+  nodeArea('replica', 'machine record-batches storage peers disk', {
+    packages: { croner: ['node/replica/cron-times.ts'] },
+  }),
   nodeArea('members', 'peers replica'),
   nodeArea('checkpointing', 'machine storage peers replica'),
-  nodeArea('streams', 'machine storage peers replica checkpointing', { packages: { node: ['node/streams/page.ts'] } }),
-  nodeArea('gateway', 'ws machine net replica streams', { packages: { zod: ['node'] } }),
+  nodeArea('streams', 'machine record-batches storage peers replica checkpointing', {
+    packages: { node: ['node/streams/page.ts'] },
+  }),
+  nodeArea('gateway', 'ws machine record-batches net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
@@ -149,15 +159,11 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/kafka',
+    may: [...adapterArea.may, 'record-batches'],
     layers: words(
       'codec errors.ts options.ts repeats.ts brokers.ts request-context.ts reporting.ts records topics partitions groups .',
     ),
-    packages: {
-      node: ['node'],
-      ...Object.fromEntries(
-        words('@node-rs/crc32 fzstd lz4-napi snappyjs').map((name) => [name, ['node/adapters/kafka/records']]),
-      ),
-    },
+    packages: { node: ['node'], '@node-rs/crc32': ['node/adapters/kafka/records'] },
   },
   {
     ...adapterArea,
@@ -188,10 +194,12 @@ export const areas: readonly Area[] = [
     may: ['client'],
     // Its client for Kafka's protocol encodes requests with the adapter's codec.
     files: Object.fromEntries(
-      words('bytes frames messages specification structures types').map((name) => [
-        `node/adapters/kafka/codec/${name}.ts`,
-        ['jepsen-lite/workloads/kafka/wire-client.ts'],
-      ]),
+      [
+        'node/record-batches/bytes.ts',
+        ...words('frames messages specification structures types').map(
+          (name) => `node/adapters/kafka/codec/${name}.ts`,
+        ),
+      ].map((file) => [file, ['jepsen-lite/workloads/kafka/wire-client.ts']]),
     ),
     packages: {
       node: ['jepsen-lite'],

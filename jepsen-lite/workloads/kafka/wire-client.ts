@@ -5,12 +5,12 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { crc32c } from '@node-rs/crc32'
-import { ByteReader, ByteWriter } from '../../../node/adapters/kafka/codec/bytes.ts'
 import { FrameReader } from '../../../node/adapters/kafka/codec/frames.ts'
 import { layoutOf } from '../../../node/adapters/kafka/codec/messages.ts'
 import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import { StructureReader, StructureWriter } from '../../../node/adapters/kafka/codec/structures.ts'
 import type { ApiName, Request, Response } from '../../../node/adapters/kafka/codec/types.ts'
+import { ByteReader, ByteWriter } from '../../../node/record-batches/bytes.ts'
 
 type Deep<T> = T extends Buffer
   ? T

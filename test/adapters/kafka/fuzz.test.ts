@@ -1,14 +1,16 @@
 /** Damaged batches, and damaged requests that write or wait. connection.test.ts has the other requests. */
 import { expect, it } from 'vitest'
 import { batchOf, encodeRequest, sealed, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { ByteWriter, DecodeError } from '../../../node/adapters/kafka/codec/bytes.ts'
 import { decodeRequest } from '../../../node/adapters/kafka/codec/messages.ts'
 import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import type { Request } from '../../../node/adapters/kafka/codec/types.ts'
 import { KafkaError } from '../../../node/adapters/kafka/errors.ts'
-import { BATCH_HEADER_BYTES, BatchReader } from '../../../node/adapters/kafka/records/batch-reader.ts'
-import { decompress, INFLATED_BYTES_MAX } from '../../../node/adapters/kafka/records/compression.ts'
-import { recordOf, writeMessage } from '../../../node/adapters/kafka/records/message.ts'
+import { BatchReader } from '../../../node/adapters/kafka/records/batch-reader.ts'
+import { recordOf } from '../../../node/adapters/kafka/records/message.ts'
+import { ByteWriter, DecodeError } from '../../../node/record-batches/bytes.ts'
+import { CompressionError, decompress, INFLATED_BYTES_MAX } from '../../../node/record-batches/compression.ts'
+import { BATCH_HEADER_BYTES } from '../../../node/record-batches/format.ts'
+import { writeMessage } from '../../../node/record-batches/message.ts'
 import { fc, runs } from '../../support/property.ts'
 import { newName, portOf, useCluster, wireClientOf } from './cluster.ts'
 import { COMPRESSORS } from './compressors.ts'
@@ -47,7 +49,8 @@ function unlessRejected<T>(work: () => T): T | undefined {
   try {
     return work()
   } catch (error) {
-    if (error instanceof KafkaError || error instanceof DecodeError) return undefined
+    if (error instanceof KafkaError || error instanceof DecodeError || error instanceof CompressionError)
+      return undefined
     throw error
   }
 }

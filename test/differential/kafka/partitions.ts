@@ -1,7 +1,7 @@
 /** Steps that read and shorten partitions. */
 
 import { type FetchedRecord, openBatches, sealed } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { decompress } from '../../../node/adapters/kafka/records/compression.ts'
+import { decompress } from '../../../node/record-batches/compression.ts'
 import type { Side } from './side.ts'
 import { byPlace, byTopic, drawPlace, kind, placeOf, rarely, some } from './step.ts'
 

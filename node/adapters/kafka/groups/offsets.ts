@@ -1,7 +1,7 @@
 /** OffsetCommit, OffsetFetch and OffsetDelete. */
 import { limits } from '../../../../wire/limits.ts'
 import type { KafkaGroupView, MemberIdentity, PartitionOffset } from '../../../../wire/model/consumer-group.ts'
-import { ByteReader, DecodeError } from '../codec/bytes.ts'
+import { ByteReader, DecodeError } from '../../../record-batches/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'

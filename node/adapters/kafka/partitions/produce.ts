@@ -3,12 +3,13 @@ import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
-import { ByteWriter, DecodeError } from '../codec/bytes.ts'
+import { ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
+import { INFLATED_BYTES_MAX, ZSTD } from '../../../record-batches/compression.ts'
+import { isTimestamp, type ProducedRecord } from '../../../record-batches/format.ts'
+import { MESSAGE_BYTES, writeMessage } from '../../../record-batches/message.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, ProtocolError, type Translation } from '../errors.ts'
 import { BatchReader, recordsIn } from '../records/batch-reader.ts'
-import { INFLATED_BYTES_MAX, ZSTD } from '../records/compression.ts'
-import { isTimestamp, type ProducedRecord, writeMessage } from '../records/message.ts'
 import { errorCodeOf } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { knownStream, streamNameOf } from '../topics/names.ts'
@@ -18,8 +19,6 @@ const TIMEOUT_MS = 30_000
 const ZSTD_FROM_VERSION = 7
 /** Once a request has this many decompressed bytes, its further batches are refused, and the client retries them. */
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
-/** The approximate bytes that a stored message needs beyond the record's value, for preallocating the buffer. */
-const MESSAGE_BYTES = 32
 /** After converting this many records and headers, a request yields to the event loop. */
 const ITEMS_PER_SLICE = 32_768
 const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })

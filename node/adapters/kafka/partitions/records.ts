@@ -2,8 +2,9 @@
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { PartitionRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
+import type { KafkaRecord } from '../../../record-batches/format.ts'
 import { Code, KafkaError, type Translation } from '../errors.ts'
-import { type KafkaRecord, recordOf } from '../records/message.ts'
+import { recordOf } from '../records/message.ts'
 import type { RequestContext } from '../request-context.ts'
 import { checkVisible } from '../topics/names.ts'
 

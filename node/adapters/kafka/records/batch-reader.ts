@@ -1,27 +1,28 @@
-/**
- * Parses the record batch of a Produce request (magic 2):
- *
- *      0 i64 first offset   8 i32 size of the rest   12 i32 leader epoch   16 i8 magic   17 u32 CRC-32C of the rest
- *     21 i16 attributes   23 i32 last offset delta   27 i64 first timestamp   35 i64 latest timestamp
- *     43 i64 producer id   51 i16 producer epoch   53 i32 first sequence   57 i32 records   61 the records
- */
+/** Parses and validates the record batch of a Produce request. node/record-batches/format.ts has the layout. */
 import { crc32c } from '@node-rs/crc32'
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { ByteReader } from '../codec/bytes.ts'
+import { ByteReader } from '../../../record-batches/bytes.ts'
+import { CompressionError, decompress } from '../../../record-batches/compression.ts'
+import {
+  Attribute,
+  BATCH_HEADER_BYTES,
+  CHECKSUM_END,
+  MAGIC,
+  type ProducedRecord,
+  readRecord,
+  SIZE_END,
+} from '../../../record-batches/format.ts'
 import { Code, KafkaError } from '../errors.ts'
-import { decompress } from './compression.ts'
-import { type ProducedRecord, readField } from './message.ts'
-
-export const BATCH_HEADER_BYTES = 61
-/** The byte positions in a record batch's header at which the size field and the checksum field end. */
-export const SIZE_END = 12
-export const CHECKSUM_END = 21
-export const MAGIC = 2
-export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 32 } as const
 
 /** The most headers in all records of a batch. Headers compress well, so the batch's size does not bound their cost. */
 export const HEADERS_MAX = 262_144
+
+const compressionCodes = {
+  unknownCodec: Code.unsupportedCompressionType,
+  corrupt: Code.corruptMessage,
+  tooLarge: Code.messageTooLarge,
+} as const
 
 /** Returns the record count from the batch header, for the metrics. An implausible count is reported as one record. */
 export function recordsIn(bytes: Buffer | null): number {
@@ -77,27 +78,29 @@ export class BatchReader {
 
   /** Decompresses and parses the records. Throws KafkaError, or DecodeError if a record is malformed. */
   records(hasAppendTime: boolean): ProducedRecord[] {
-    const from = new ByteReader(decompress(this.codec, this.#records))
+    const from = new ByteReader(this.#decompress())
     const records: ProducedRecord[] = []
     while (records.length < this.count) {
-      const end = from.varint() + from.at
-      // The attributes of a record are unused.
-      from.skip(1)
-      const timestampMs = this.#firstTimestampMs + from.varint()
-      // Skip the offset delta, which follows from the record's position in the batch.
-      from.varint()
-      const [key, value] = [readField(from), readField(from)]
-      const headers = from.take(end - from.at)
+      const record = readRecord(from, this.#firstTimestampMs, hasAppendTime)
+      const { headers } = record
       // Count the record's headers toward the batch's limit. A count that exceeds the record's bytes is capped here,
       // and reported as malformed when the headers are parsed.
       if (headers.length > 1) this.headers += Math.max(0, Math.min(new ByteReader(headers).varint(), headers.length))
-      records.push({ key, value, headers, timestampMs, hasAppendTime })
+      records.push(record)
     }
     if (this.headers > HEADERS_MAX) {
       throw new KafkaError(Code.messageTooLarge, `the batch has more than ${HEADERS_MAX} headers`)
     }
     if (from.left > 0) throw invalid('the batch has more records than it says')
     return records
+  }
+
+  #decompress(): Buffer {
+    try {
+      return decompress(this.codec, this.#records)
+    } catch (error) {
+      throw error instanceof CompressionError ? new KafkaError(compressionCodes[error.reason], error.message) : error
+    }
   }
 }
 

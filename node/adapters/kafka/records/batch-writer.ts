@@ -1,8 +1,15 @@
-/** Builds the uncompressed record batches of one partition for a Fetch response. batch-reader.ts has the layout. */
+/** Builds the uncompressed record batches of one partition for a Fetch response. */
 import { crc32c } from '@node-rs/crc32'
-import { ByteWriter, varintSize, writeInt64 } from '../codec/bytes.ts'
-import { Attribute, BATCH_HEADER_BYTES, CHECKSUM_END, MAGIC, SIZE_END } from './batch-reader.ts'
-import { type KafkaRecord, writeField } from './message.ts'
+import { ByteWriter, varintSize, writeInt64 } from '../../../record-batches/bytes.ts'
+import {
+  Attribute,
+  BATCH_HEADER_BYTES,
+  CHECKSUM_END,
+  type KafkaRecord,
+  MAGIC,
+  SIZE_END,
+  writeField,
+} from '../../../record-batches/format.ts'
 
 const DELTA_MAX = 2 ** 31 - 1
 /**

@@ -1,13 +1,24 @@
 /** Decompresses the records of a batch. Each codec stops before its output exceeds the limit by much. */
+import { createRequire } from 'node:module'
 import zlib from 'node:zlib'
 import { Decompress } from 'fzstd'
-import { decompressFrameSync } from 'lz4-napi'
+import type * as Lz4 from 'lz4-napi'
 import { uncompress } from 'snappyjs'
-import { ByteReader } from '../codec/bytes.ts'
-import { Code, KafkaError } from '../errors.ts'
+import { ByteReader } from './bytes.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
 export const ZSTD = 4
+
+/** The records of a batch cannot be decompressed. */
+export class CompressionError extends Error {
+  override readonly name = 'CompressionError'
+  readonly reason: 'unknownCodec' | 'corrupt' | 'tooLarge'
+
+  constructor(reason: CompressionError['reason'], message: string) {
+    super(message)
+    this.reason = reason
+  }
+}
 
 /** The start of the framing that Java's snappy library puts around its blocks. */
 const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
@@ -23,6 +34,9 @@ type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) =>
 /** Node has Zstandard built in since version 22.15. */
 const nativeZstd = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
 
+/** The LZ4 library is a native addon. It is loaded on first use, so that nodes without Kafka clients do not need it. */
+let lz4: typeof Lz4 | undefined
+
 const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
   (bytes) => bytes,
   (bytes) => zlib.gunzipSync(bytes, { maxOutputLength: INFLATED_BYTES_MAX }),
@@ -31,24 +45,21 @@ const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
   (bytes) => nativeZstd?.(bytes, { maxOutputLength: INFLATED_BYTES_MAX }) ?? fromZstd(bytes),
 ]
 
-/** Decompresses a batch's records. Throws KafkaError for an unknown codec, corrupt data or too large a result. */
+/** Decompresses a batch's records. Throws CompressionError for an unknown codec, corrupt data or too large a result. */
 export function decompress(codec: number, bytes: Buffer): Buffer {
   const inflate = codecs[codec]
-  if (inflate === undefined) throw new KafkaError(Code.unsupportedCompressionType, `there is no compression ${codec}`)
+  if (inflate === undefined) throw new CompressionError('unknownCodec', `there is no compression ${codec}`)
   try {
     return inflate(bytes)
   } catch (error) {
-    if (error instanceof KafkaError) throw error
+    if (error instanceof CompressionError) throw error
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge()
-    throw new KafkaError(Code.corruptMessage, `the batch cannot be decompressed: ${(error as Error).message}`)
+    throw new CompressionError('corrupt', `the batch cannot be decompressed: ${(error as Error).message}`)
   }
 }
 
-function tooLarge(): KafkaError {
-  return new KafkaError(
-    Code.messageTooLarge,
-    `the batch has more than ${INFLATED_BYTES_MAX} bytes when it is decompressed`,
-  )
+function tooLarge(): CompressionError {
+  return new CompressionError('tooLarge', `the batch has more than ${INFLATED_BYTES_MAX} bytes when it is decompressed`)
 }
 
 function fromSnappy(bytes: Buffer): Buffer {
@@ -82,7 +93,8 @@ function fromLz4(bytes: Buffer): Buffer {
     most += size < header ? size : Math.min(blockBytesMax, 255 * size)
   }
   if (most > INFLATED_BYTES_MAX + blockBytesMax) throw tooLarge()
-  const inflated = decompressFrameSync(bytes.subarray(0, from.at + (hasChecksum ? 4 : 0)))
+  lz4 ??= createRequire(import.meta.url)('lz4-napi') as typeof Lz4
+  const inflated = lz4.decompressFrameSync(bytes.subarray(0, from.at + (hasChecksum ? 4 : 0)))
   if (inflated.length > INFLATED_BYTES_MAX) throw tooLarge()
   return inflated
 }

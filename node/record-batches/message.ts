@@ -1,0 +1,98 @@
+/**
+ * Converts Kafka's records to messages of the cluster. The value of a record is the body, as bytes or null.
+ * The opaque property `kafka` keeps what a message has no exact field for:
+ *
+ *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
+ *
+ * The message's key is the record's key as a string, or a hash of the key if it is not a valid string. The message's
+ * headers are the record's headers, as strings or bytes.
+ */
+import { isUtf8 } from 'node:buffer'
+import { createHash } from 'node:crypto'
+import { limits } from '../../wire/limits.ts'
+import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../wire/message/layout.ts'
+import { encodeProperties, type MessageProperties } from '../../wire/message/message.ts'
+import { binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
+import { ByteReader, ByteWriter, DecodeError } from './bytes.ts'
+import { type ProducedRecord, readField, writeField } from './format.ts'
+
+/** The approximate bytes that a message needs beyond the value of its record. */
+export const MESSAGE_BYTES = 32
+
+export const HAS_APPEND_TIME = 1
+export const HAS_KEY_BYTES = 2
+export const HAS_HEADERS = 4
+export const FIXED_BYTES = 9
+
+const HASH_PREFIX = 'sha256:'
+/**
+ * A precomputed start of a message's encoded properties, for records that have no headers and whose key is a valid
+ * string or null. Only the flags and the timestamp follow it.
+ */
+export const PROPERTIES_START = Buffer.from(
+  encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
+)
+
+/**
+ * Encodes a record as a message into `out`, and returns the message's key. Throws DecodeError for malformed headers.
+ */
+export function writeMessage(out: ByteWriter, record: ProducedRecord): string | undefined {
+  const { key, value, headers } = record
+  const text = key === null ? undefined : textOf(key)
+  const keyBytes = key !== null && text === undefined ? key : undefined
+  const hasHeaders = headers.length !== 1 || headers[0] !== 0
+  const flags =
+    (record.hasAppendTime ? HAS_APPEND_TIME : 0) + (keyBytes ? HAS_KEY_BYTES : 0) + (hasHeaders ? HAS_HEADERS : 0)
+  const start = out.reserve(PROPERTIES_AT)
+  if (keyBytes === undefined && !hasHeaders) {
+    out.put(PROPERTIES_START)
+    writeFixed(out, flags, record.timestampMs)
+  } else {
+    const own = new ByteWriter(FIXED_BYTES + 10 + (keyBytes?.length ?? 0) + headers.length)
+    writeFixed(own, flags, record.timestampMs)
+    if (keyBytes !== undefined) writeField(own, keyBytes)
+    if (hasHeaders) own.put(headers)
+    out.put(encodeProperties({ kafka: own.written, ...(hasHeaders && propertiesOf(headers)) } as MessageProperties))
+  }
+  out.bytes[start] = HAS_PROPERTIES | COUNTS_BODY_ONLY
+  out.bytes.writeUInt32LE(out.at - start - PROPERTIES_AT, start + 1)
+  if (value === null) out.byte(Tag.nil)
+  else {
+    const tag = binaryTag(value.length)
+    const at = out.reserve(headerBytes(tag))
+    writeHeader(out.bytes, at, tag, value.length)
+    out.put(value)
+  }
+  return keyBytes === undefined ? text : HASH_PREFIX + createHash('sha256').update(keyBytes).digest('base64url')
+}
+
+/** Returns the record's key as a string, or undefined if it cannot be used unchanged as the key of a message. */
+function textOf(key: Buffer): string | undefined {
+  if (key.length === 0 || key.length > limits.nameBytesMax) return undefined
+  const text = key.toString()
+  const isExact = !text.includes('\ufffd') && !text.includes('\0')
+  return isExact && !text.startsWith(HASH_PREFIX) ? text : undefined
+}
+
+function writeFixed(out: ByteWriter, flags: number, timestampMs: number): void {
+  const at = out.reserve(FIXED_BYTES)
+  out.bytes[at] = flags
+  out.bytes.writeDoubleLE(timestampMs, at + 1)
+}
+
+/** Converts a record's headers to message properties. If a header name repeats, its last value wins. */
+function propertiesOf(bytes: Buffer): MessageProperties {
+  const headers: Record<string, unknown> = {}
+  for (const [name, value] of readHeaders(bytes)) {
+    if (name !== '__proto__') headers[name] = value !== null && isUtf8(value) ? value.toString() : value
+  }
+  const contentType = headers['content-type'] ?? headers['Content-Type'] ?? headers.contentType
+  return { headers, ...(typeof contentType === 'string' && { contentType }) }
+}
+
+function* readHeaders(bytes: Buffer): Iterable<readonly [string, Buffer | null]> {
+  const from = new ByteReader(bytes)
+  const count = from.varint()
+  for (let i = 0; i < count; i++) yield [from.take(from.varint()).toString(), readField(from)]
+  if (count < 0 || from.left > 0) throw new DecodeError('the headers do not end with their record')
+}
