@@ -7,6 +7,8 @@ export { IndexSet } from './base/index-set.ts'
 export { normalizeRanges, type Range } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
 export {
+  DECODED_SIZE_BYTES,
+  decodedBytesOf,
   ID_BYTES,
   isSegmentName,
   MESSAGE_HEADER_BYTES,

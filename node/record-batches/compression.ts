@@ -7,6 +7,7 @@ import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
+const LZ4 = 3
 export const ZSTD = 4
 
 /** The records of a batch cannot be decompressed. */
@@ -23,6 +24,8 @@ export class CompressionError extends Error {
 /** The start of the framing that Java's snappy library puts around its blocks. */
 const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
+const LZ4_FLAGS_AT = 4
+const LZ4_INDEPENDENT_BLOCKS = 0x20
 const ZSTD_MAGIC = 0xfd2fb528
 /**
  * The most bytes that the fallback Zstandard library, fzstd, may copy for one batch. It copies its whole window for
@@ -55,6 +58,34 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
     if (error instanceof CompressionError) throw error
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge()
     throw new CompressionError('corrupt', `the batch cannot be decompressed: ${(error as Error).message}`)
+  }
+}
+
+/**
+ * Whether all nodes and consumers can decompress these bytes, given that this node can. Node's own Zstandard accepts
+ * frames that are beyond the limits of the fallback library, and Kafka's Java client reads no LZ4 frame whose blocks
+ * depend on each other.
+ */
+export function isPortable(codec: number, bytes: Buffer): boolean {
+  if (codec === LZ4) return (bytes[LZ4_FLAGS_AT]! & LZ4_INDEPENDENT_BLOCKS) !== 0
+  try {
+    if (codec === ZSTD) checkZstdFrames(bytes)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Decompresses the records of a stored batch. Another node may have validated the batch with the fallback library for
+ * Zstandard, which is less strict than Node's own: it ignores the checksum of a frame, for example.
+ */
+export function decompressStored(codec: number, bytes: Buffer): Buffer {
+  try {
+    return decompress(codec, bytes)
+  } catch (error) {
+    if (codec !== ZSTD || nativeZstd === undefined) throw error
+    return fromZstd(bytes)
   }
 }
 
@@ -99,10 +130,15 @@ function fromLz4(bytes: Buffer): Buffer {
   return inflated
 }
 
-function fromZstd(bytes: Buffer): Buffer {
+/** Throws unless the bytes are Zstandard frames that fzstd can decompress with a bounded amount of work. */
+function checkZstdFrames(bytes: Buffer): void {
   let moved = 0
   for (const from = new ByteReader(bytes); from.left > 0; ) moved += skipZstdFrame(from)
   if (moved > ZSTD_MOVED_BYTES_MAX) throw tooLarge()
+}
+
+function fromZstd(bytes: Buffer): Buffer {
+  checkZstdFrames(bytes)
   const parts: Uint8Array[] = []
   let size = 0
   new Decompress((part) => {

@@ -18,6 +18,22 @@ export const CHECKSUM_END = 21
 export const MAGIC = 2
 export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 32 } as const
 
+/** The byte positions of the header's fields that are read or written one by one. */
+export const Field = {
+  leaderEpoch: 12,
+  checksum: 17,
+  attributes: 21,
+  firstTimestamp: 27,
+  latestTimestamp: 35,
+  producer: 43,
+  count: 57,
+} as const
+
+/** Returns the number of the codec with which the batch's records are compressed, or 0 if they are not. */
+export function codecOf(batch: Uint8Array): number {
+  return batch[Field.attributes + 1]! & Attribute.codec
+}
+
 export interface KafkaRecord {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null

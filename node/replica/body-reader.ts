@@ -7,6 +7,7 @@ import type { Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
+import type { PartitionMessage } from '../../wire/frames/partition-page.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { settleFailure } from '../../wire/frames/settle.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
@@ -18,6 +19,7 @@ import {
   StoredFrame,
   TRANSACTION_ERRORS_AT,
 } from '../machine/index.ts'
+import { type DecodedBatch, type DecodedMessage, decodeBatch } from '../record-batches/stored-batch.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
 /** The maximum number of bytes of entries that are cached after a read, for consumers that follow close behind. */
@@ -183,6 +185,8 @@ export class MessageReader {
   #entry: Entry | undefined
   #view: DataView = new DataView(new ArrayBuffer(0))
   #frame: StoredFrame | undefined
+  /** The records of that frame, if it is a stored batch and one of them has been read. */
+  #decoded: DecodedBatch | undefined
 
   /**
    * Returns the consumer's error that is stored at `position` of an entry, as part of a failed settlement. Undefined if
@@ -201,22 +205,51 @@ export class MessageReader {
   /**
    * Returns the message at `position` of an entry. The machine has enqueued this message, so it is well formed. Returns
    * undefined if the message was removed from the entry by compaction, which happens only after it was settled or
-   * dropped.
+   * dropped. A record of a stored batch is decoded, which may throw MeshError (see `decodeBatch`).
    */
   read(entry: Entry, position: number, attempt: number): OutgoingDelivery | undefined {
+    const frame = this.#frameAt(entry, position)
+    const i = positionMessage(position)
+    const row = frame?.rowOf(i)
+    if (row === undefined) return undefined
+    if (!frame!.messages.isStoredBatch) return this.#deliveryOf(frame!, row, i, attempt)
+    this.#decoded ??= decodeBatch(frame!.messages.message(0))
+    return this.#deliveryOf(frame!, 0, i, attempt, this.#decoded.message(i))
+  }
+
+  /**
+   * Returns the stored batch that has a record at `position` of an entry, without decoding it. Returns undefined if the
+   * frame at that position is no stored batch, or was removed.
+   */
+  readStoredBatch(entry: Entry, position: number): PartitionMessage | undefined {
+    const frame = this.#frameAt(entry, position)
+    if (frame === undefined || !frame.messages.isStoredBatch) return undefined
+    return { ...this.#deliveryOf(frame, 0, 0, 1), records: frame.messages.sequences }
+  }
+
+  #frameAt(entry: Entry, position: number): StoredFrame | undefined {
     if (entry !== this.#entry) {
       this.#entry = entry
       this.#view = viewOf(entry.data)
       this.#frame = undefined
     }
-    const view = this.#view
     const number = positionFrame(position)
-    if (this.#frame?.number !== number) this.#frame = StoredFrame.find(entry.data, view, number)
-    const frame = this.#frame
-    const i = positionMessage(position)
-    const row = frame?.rowOf(i)
-    if (row === undefined) return undefined
-    const { at, messages } = frame!
+    if (this.#frame?.number !== number) {
+      this.#frame = StoredFrame.find(entry.data, this.#view, number)
+      this.#decoded = undefined
+    }
+    return this.#frame
+  }
+
+  /** Describes message `i` of the frame, which is in this row. `decoded` is given for a record of a stored batch. */
+  #deliveryOf(
+    { at, messages }: StoredFrame,
+    row: number,
+    i: number,
+    attempt: number,
+    decoded?: DecodedMessage,
+  ): OutgoingDelivery {
+    const view = this.#view
     const { topic, exchange } = deliveredDestination(messages.topic(messages.topicNumber(row)))
     return {
       session: logHeader.session(view, at),
@@ -224,9 +257,9 @@ export class MessageReader {
       wallMs: logHeader.kind(view, at) === FrameKind.backfill ? lastOfTrailer(view, at) : entryWallMs(view),
       topic,
       attempt,
-      message: messages.message(row),
+      message: decoded?.message ?? messages.message(row),
       exchange,
-      key: messages.keyOf(row),
+      key: decoded?.key ?? messages.keyOf(row),
       priority: messages.priorityOf(row),
     }
   }

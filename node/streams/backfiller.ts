@@ -22,6 +22,7 @@ import {
   spanAround,
 } from '../machine/index.ts'
 import type { GroupBackfiller } from '../replica/ports.ts'
+import { isSkippedWhole, readDecoded } from './decoded-read.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
 /** The most bytes that one backfill copies from a segment to a group's queue. A larger message is copied alone. */
@@ -112,13 +113,18 @@ export class Backfiller implements GroupBackfiller {
 
   async #backfill(plan: BackfillPlan): Promise<void> {
     const { group, machine, reader } = this.#options
-    const read = await reader
-      .read(plan.segment, plan.offset, BACKFILL_BYTES_MAX, BACKFILL_MESSAGES_MAX)
-      .catch((error) => {
-        // A MeshError means that a page of the segment is not available yet. The next periodic `check` retries the
-        // backfill.
-        if (!(error instanceof MeshError)) throw error
-      })
+    const { segment, offset, skipped } = plan
+    const read = await readDecoded(reader, {
+      segment,
+      offset,
+      bytesMax: BACKFILL_BYTES_MAX,
+      countMax: BACKFILL_MESSAGES_MAX,
+      keepsBatch: (range) => isSkippedWhole(range, skipped),
+    }).catch((error) => {
+      // A MeshError means that a page of the segment is not available yet. The next periodic `check` retries the
+      // backfill.
+      if (!(error instanceof MeshError)) throw error
+    })
     if (read === undefined || !this.#isLeading) return
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {

@@ -7,11 +7,14 @@
  *     48 f64 latest timestamp so far   56 u16 bytes of the topic   58 u16 of the exchange   60 u16 of the key
  *     62 topic | exchange | key | f64 previous offset of the key, if flagged | u128 id of the first message, if flagged
  *        | u32[count] size of each message | messages
+ *
+ * The record of a stored batch has `u32 decoded size | the Kafka record batch` in place of the sizes and the messages.
  */
 import { viewOf } from '../../wire/frame.ts'
 import type { PublishFrame } from '../../wire/frames/publish.ts'
 import { readyText, writeText } from '../../wire/values/utf8.ts'
 import {
+  DECODED_SIZE_BYTES,
   type Envelope,
   ID_BYTES,
   idAt,
@@ -31,6 +34,7 @@ const HAS_PREVIOUS = 16
 /** The record is the marker that ends a Kafka transaction. Its only message is empty. */
 const IS_MARKER = 32
 const HAS_ID = 64
+const IS_STORED_BATCH = 128
 
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -58,16 +62,19 @@ export interface StoredRange extends Origin {
   readonly previous: number | undefined
   /** The record's messages, as views of its bytes. Undefined if they were lost before the record was written. */
   readonly messages: readonly Uint8Array[] | undefined
+  /** Set if the record holds a stored batch. `messages` is then empty, and `readDecoded` supplies them. */
+  readonly batch?: Uint8Array | undefined
 }
 
 /** Encodes the part of a record that precedes its messages. Without `logged`, the record gets the flag "lost". */
 export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | undefined): Uint8Array {
-  const { topic, exchange, key, priority, idBase } = range.envelope
+  const { topic, exchange, key, priority, idBase, decodedBytes } = range.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
   const textsEnd = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
   const idsAt = textsEnd + (range.previous === undefined ? 0 : PREVIOUS_BYTES)
   const sizesAt = idsAt + (idBase === undefined ? 0 : ID_BYTES)
-  const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * range.count)
+  const sizesBytes = decodedBytes === undefined ? MESSAGE_HEADER_BYTES * range.count : DECODED_SIZE_BYTES
+  const head = Buffer.allocUnsafe(sizesAt + sizesBytes)
   const flag = (value: unknown, bit: number) => (value === undefined ? 0 : bit)
   head.writeUInt32LE(head.length + range.bytes, 0)
   head.writeUInt16LE(range.count, 4)
@@ -77,7 +84,8 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
     flag(priority, HAS_PRIORITY) +
     (isMarker(range) ? IS_MARKER : logged ? 0 : IS_LOST) +
     flag(range.previous, HAS_PREVIOUS) +
-    flag(idBase, HAS_ID)
+    flag(idBase, HAS_ID) +
+    flag(decodedBytes, IS_STORED_BATCH)
   head[7] = priority ?? 0
   head.writeDoubleLE(range.offset, 8)
   head.writeDoubleLE(logged?.session ?? 0, 16)
@@ -94,6 +102,10 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
     const id = idAt(range, range.offset)
     head.writeBigUInt64LE(BigInt.asUintN(64, id), idsAt)
     head.writeBigUInt64LE(id >> 64n, idsAt + ID_BYTES / 2)
+  }
+  if (decodedBytes !== undefined) {
+    head.writeUInt32LE(decodedBytes, sizesAt)
+    return head
   }
   for (let i = 0; i < range.count; i++) {
     head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
@@ -163,7 +175,9 @@ export class RecordReader {
       at += ID_BYTES
     }
     const messages: Uint8Array[] = []
-    for (let i = 0, from = at + MESSAGE_HEADER_BYTES * count; i < count; i++) {
+    const batch =
+      flags & IS_STORED_BATCH ? this.#bytes.subarray(at + DECODED_SIZE_BYTES, start + this.length) : undefined
+    for (let i = 0, from = at + MESSAGE_HEADER_BYTES * count; i < count && batch === undefined; i++) {
       const to = from + view.getUint32(at + MESSAGE_HEADER_BYTES * i, true)
       messages.push(this.#bytes.subarray(from, to))
       from = to
@@ -180,6 +194,7 @@ export class RecordReader {
       envelope,
       previous,
       messages: flags & IS_LOST ? undefined : messages,
+      batch,
     }
   }
 

@@ -130,7 +130,8 @@ class SealJob {
     else {
       if (logged === undefined && !isMarker(range)) this.#source.onLost?.(this.#seal)
       const head = encodeRecordHead(range, logged)
-      this.#put(size, head, logged?.frame.messages(logged.row, count) ?? new Uint8Array(bytes))
+      const rows = envelope.decodedBytes === undefined ? count : 1
+      this.#put(size, head, logged?.frame.messages(logged.row, rows) ?? new Uint8Array(bytes))
     }
     this.range = ++this.#number < this.#ranges.ranges ? this.#ranges.range(this.#number) : undefined
     if (this.range === undefined) writer.finish()

@@ -7,7 +7,14 @@
  *
  * All messages have the same topic, which is also the name of the stream. Of their attributes, only the key, the
  * priority and the deletion of a key count.
+ *
+ * Since machine version 6 a batch may be a *stored batch* (ADR 43), which a bit in the frame's header marks. Its only
+ * message is then the Kafka record batch itself, and has no attributes. The count in the frame's header is that of the
+ * records, each of which takes a sequence number and an offset. The section has one more number:
+ *
+ *     f64 decoded bytes
  */
+import { limits } from '../limits.ts'
 
 const FIELDS = 6
 export const BATCH_HEADER_BYTES = 8 * FIELDS
@@ -21,6 +28,15 @@ export interface BatchHeader {
   readonly timestampMs: number | undefined
   /** The idempotent Kafka producer that sent the batch, by which a resent batch is recognized. Undefined for others. */
   readonly producer: BatchProducer | undefined
+  /** Set if the frame has a stored batch. */
+  readonly stored?: StoredBatchSize
+}
+
+export interface StoredBatchSize {
+  /** The number of records. */
+  readonly count: number
+  /** The approximate size of all records as messages. It bounds the work and the memory of readers that decode them. */
+  readonly decodedBytes: number
 }
 
 export interface BatchProducer {
@@ -31,29 +47,34 @@ export interface BatchProducer {
   readonly isTransactional: boolean
 }
 
-export function encodeBatchHeader({ partition, timestampMs, producer }: BatchHeader): Uint8Array {
-  const bytes = new Uint8Array(BATCH_HEADER_BYTES)
+export function encodeBatchHeader({ partition, timestampMs, producer, stored }: BatchHeader): Uint8Array {
+  const bytes = new Uint8Array(BATCH_HEADER_BYTES + (stored === undefined ? 0 : 8))
   const view = new DataView(bytes.buffer)
   const { id = -1, epoch = 0, sequence = 0, isTransactional = false } = producer ?? {}
   for (const [i, value] of [partition, timestampMs ?? -1, id, epoch, sequence, Number(isTransactional)].entries()) {
     view.setFloat64(8 * i, value, true)
   }
+  if (stored !== undefined) view.setFloat64(BATCH_HEADER_BYTES, stored.decodedBytes, true)
   return bytes
 }
 
 /**
  * Parses the header of a Kafka batch from `start` to `end`. Returns undefined if that range has the wrong length, or if
- * one of the numbers is out of range.
+ * one of the numbers is out of range. `records` is the count of a stored batch, and undefined for other batches.
  */
-export function readBatchHeader(view: DataView, start: number, end: number): BatchHeader | undefined {
-  if (end - start !== BATCH_HEADER_BYTES) return undefined
-  const numbers = Array.from({ length: FIELDS }, (_, i) => view.getFloat64(start + 8 * i, true))
-  const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, isTransactional = 0] = numbers
+export function readBatchHeader(view: DataView, start: number, end: number, records?: number): BatchHeader | undefined {
+  const length = records === undefined ? FIELDS : FIELDS + 1
+  if (end - start !== 8 * length) return undefined
+  const numbers = Array.from({ length }, (_, i) => view.getFloat64(start + 8 * i, true))
+  const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, isTransactional = 0, decodedBytes = 0] =
+    numbers
   const isInRange = numbers.every((value) => Number.isSafeInteger(value) && value >= -1 && !Object.is(value, -0))
   if (!isInRange || Math.min(partition, epoch, sequence) < 0 || sequence >= SEQUENCE_END) return undefined
+  if (decodedBytes < 0 || decodedBytes > limits.messageBytesMax) return undefined
   return {
     partition,
     timestampMs: timestampMs < 0 ? undefined : timestampMs,
     producer: id < 0 ? undefined : { id, epoch, sequence, isTransactional: isTransactional === 1 },
+    ...(records !== undefined && { stored: { count: records, decodedBytes } }),
   }
 }

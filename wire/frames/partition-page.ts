@@ -17,11 +17,21 @@ export interface PartitionRead {
   readonly bytesMax: number
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
+  /**
+   * Set by a reader that takes stored batches as they are: the highest number of a Kafka compression codec that it
+   * accepts. A batch is decoded all the same if the reader gets only a part of its records.
+   */
+  readonly codecMax?: number | undefined
+}
+
+export interface PartitionMessage extends OutgoingDelivery {
+  /** Set if `message` is a whole stored batch: the number of its records, each of which has an offset. */
+  readonly records?: number
 }
 
 export interface PartitionPage {
   /** The messages that were read. A record of a key's deletion that the cluster itself generated has no bytes. */
-  readonly messages: readonly OutgoingDelivery[]
+  readonly messages: readonly PartitionMessage[]
   /** The offsets of the messages. The next read begins at the end of the last range. */
   readonly ranges: readonly OffsetRange[]
   /** The next offsets, if their messages are damaged on all members. The result has no messages then. */

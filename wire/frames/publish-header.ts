@@ -8,7 +8,7 @@
  * may have an *extended header*: its version is 2, bits 21 to 30 are 0, and a u32 with the attribute bits follows the
  * header. Batches and pipelines are always written in this way. A publish frame has an extended header only if it has
  * an attribute whose bit does not fit into `tableBytes`, so other messages do not pay for new attributes, and older
- * nodes can read them.
+ * nodes can read them. In the extended header of a batch, bit 21 marks a stored batch (batch.ts).
  */
 import { FrameKind, type FrameStamp, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
@@ -28,6 +28,8 @@ const EXTENDED_HEADER_BYTES = LOG_HEADER_BYTES + 4
 const TOPIC_BYTES_END = 2 ** 21
 /** A frame whose bit mask of attributes is below this needs no extended header: the mask fits into `tableBytes`. */
 const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
+/** The value that a stored batch has in place of the inline attribute bits. */
+const STORED_BATCH_BITS = 1
 
 /**
  * The two arrays that follow the topic table, with the bytes of one value: each message's topic number and end offset.
@@ -41,6 +43,7 @@ interface PublishFields {
   readonly topicBytes: number
   readonly attributeBits: number
   readonly isAtomic: boolean
+  readonly isStoredBatch?: boolean
 }
 
 export function isPublishKind(kind: number | undefined): kind is PublishKind {
@@ -54,9 +57,9 @@ export function headerBytesOf(kind: PublishKind, attributeBits: number): number 
 
 /** Writes the header at the start of `view`, and returns its size. `length` is that of the whole frame. */
 export function writePublishHeader(view: DataView, stamp: FrameStamp, fields: PublishFields, length: number): number {
-  const { kind, count, topicBytes, attributeBits, isAtomic } = fields
+  const { kind, count, topicBytes, attributeBits, isAtomic, isStoredBatch } = fields
   const bytes = headerBytesOf(kind, attributeBits)
-  const inlineBits = bytes === LOG_HEADER_BYTES ? attributeBits : 0
+  const inlineBits = bytes === LOG_HEADER_BYTES ? attributeBits : isStoredBatch ? STORED_BATCH_BITS : 0
   const tableBytes = (isAtomic ? ATOMIC_BIT : 0) + inlineBits * TOPIC_BYTES_END + topicBytes
   writeLogHeader(view, 0, { kind, ...stamp, count, tableBytes }, length)
   if (bytes === EXTENDED_HEADER_BYTES) {
@@ -71,6 +74,8 @@ export const publishHeader = {
   isExtended: (view: DataView, at: number): boolean =>
     logHeader.version(view, at) === EXTENDED_FRAME_VERSION && isPublishKind(logHeader.kind(view, at)),
   isAtomic: (view: DataView, at: number): boolean => logHeader.tableBytes(view, at) >= ATOMIC_BIT,
+  isStoredBatch: (view: DataView, at: number): boolean =>
+    logHeader.kind(view, at) === FrameKind.batch && inlineBitsOf(view, at) === STORED_BATCH_BITS,
   /** The offset of the topics, which is the end of the header. */
   topicsAt: (view: DataView, at: number): number =>
     at + (publishHeader.isExtended(view, at) ? EXTENDED_HEADER_BYTES : LOG_HEADER_BYTES),
@@ -102,7 +107,6 @@ export function hasValidHeader(view: DataView, at: number, length: number): bool
     return kind === FrameKind.publish && logHeader.version(view, at) === LOG_FRAME_VERSION
   }
   const mayBePlain = kind === FrameKind.publish
-  return (
-    length >= EXTENDED_HEADER_BYTES && inlineBitsOf(view, at) === 0 && (mayBePlain || publishHeader.isAtomic(view, at))
-  )
+  const hasKnownBits = inlineBitsOf(view, at) === 0 || publishHeader.isStoredBatch(view, at)
+  return length >= EXTENDED_HEADER_BYTES && hasKnownBits && (mayBePlain || publishHeader.isAtomic(view, at))
 }

@@ -75,6 +75,8 @@ export class PublishFrameBuilder {
    */
   readonly #section: Uint8Array | undefined
   readonly #kind: PublishKind = FrameKind.publish
+  /** The number of records in a stored batch, which is added as one message. Undefined for other frames. */
+  readonly #records: number | undefined
 
   /**
    * `section` sets the kind of frame: a list of deliveries makes a transaction, a batch header makes a batch, and bytes
@@ -87,11 +89,13 @@ export class PublishFrameBuilder {
     } else if (section !== undefined && 'partition' in section) {
       this.#kind = FrameKind.batch
       this.#section = encodeBatchHeader(section)
+      this.#records = section.stored?.count
     } else this.#section = section && encodeAcks(section)
   }
 
+  /** The number of messages, each of which takes a sequence number. A stored batch counts as its records. */
   get count(): number {
-    return this.#messages.length
+    return this.#records ?? this.#messages.length
   }
 
   /** The bytes of the messages added so far. */
@@ -121,7 +125,7 @@ export class PublishFrameBuilder {
     const header = headerBytesOf(this.#kind, this.#attributes?.bits ?? 0)
     const attributes = this.#attributes?.size(this.count) ?? 0
     const section = (this.#kind === FrameKind.publish ? 0 : SECTION_LENGTH_BYTES) + (this.#section?.length ?? 0)
-    return header + this.#topicsSize + ROW_BYTES * this.count + attributes + section
+    return header + this.#topicsSize + ROW_BYTES * this.#messages.length + attributes + section
   }
 
   /** Adds a message to the frame. `message` is not copied until `finish`, so it must not change before then. */
@@ -159,17 +163,18 @@ export class PublishFrameBuilder {
    * Writes the frame and returns it. The caller may pass a buffer of `length` bytes as `frame`; it need not be zeroed.
    */
   finish(stamp: FrameStamp, frame: Uint8Array = new Uint8Array(this.length)): Uint8Array {
-    const count = this.count
+    const count = this.#messages.length
     const messages = this.#messagesAt
     const section = this.#section
     frame.fill(0, 0, messages)
     const view = viewOf(frame)
     const fields = {
       kind: this.#kind,
-      count,
+      count: this.count,
       topicBytes: this.#topicsSize,
       attributeBits: this.#attributes?.bits ?? 0,
       isAtomic: section !== undefined,
+      isStoredBatch: this.#records !== undefined,
     }
     let at = writePublishHeader(view, stamp, fields, this.length)
     for (const bytes of this.#topicBytes) {
@@ -223,7 +228,11 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
  * for a frame that the machine has accepted.
  */
 export class PublishFrame {
+  /** The number of messages. A stored batch is one message, whatever the number of its records. */
   readonly count: number
+  /** How many sequence numbers the frame takes: one for each message, or for each record of a stored batch. */
+  readonly sequences: number
+  readonly isStoredBatch: boolean
   /** A bit mask of the attributes, such as key or delay, that at least one message of the frame has. */
   readonly attributeBits: number
   readonly #at: number
@@ -243,7 +252,9 @@ export class PublishFrame {
   #countedSizeOf = countedSizeOf
 
   constructor(bytes: Uint8Array, view: DataView, at: number) {
-    this.count = logHeader.count(view, at)
+    this.sequences = logHeader.count(view, at)
+    this.isStoredBatch = publishHeader.isStoredBatch(view, at)
+    this.count = this.isStoredBatch ? 1 : this.sequences
     this.#at = at
     this.#bytes = bytes
     this.#view = view
@@ -290,7 +301,13 @@ export class PublishFrame {
 
   /** The header of a Kafka batch. Undefined if the frame is no batch, or if that header is invalid. */
   get batch(): BatchHeader | undefined {
-    return this.kind === FrameKind.batch ? readBatchHeader(this.#view, this.#section!.start, this.#messages) : undefined
+    if (this.kind !== FrameKind.batch) return undefined
+    return readBatchHeader(
+      this.#view,
+      this.#section!.start,
+      this.#messages,
+      this.isStoredBatch ? this.sequences : undefined,
+    )
   }
 
   /** Whether all messages have the same topic. Use it only on a frame that was validated. */
@@ -488,7 +505,7 @@ export function readPublishFrame(
   if (!hasValidHeader(view, at, length)) return undefined
   if (isFirstVersion && logHeader.tableBytes(view, at) !== publishHeader.topicBytes(view, at)) return undefined
   const frame = new PublishFrame(bytes, view, at)
-  if (frame.attributeBits > ATTRIBUTE_BITS) return undefined
+  if (frame.attributeBits > (frame.isStoredBatch ? 0 : ATTRIBUTE_BITS)) return undefined
   if (frame.count > limits.frameMessagesMax && frame.kind === FrameKind.publish) return undefined
   const isValid = isFirstVersion
     ? frame.isValid(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)

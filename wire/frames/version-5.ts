@@ -44,11 +44,12 @@ export function markedSection(view: DataView, at: number): Section | undefined {
 
 /**
  * Converts a frame with an extended header, such as a Kafka batch, to the form that machine version 5 reads. The copy
- * is never longer. Returns undefined if the frame has a newer attribute, or is too malformed to convert. Never throws.
+ * is never longer. Returns undefined if the frame is a stored batch, has a newer attribute, or is too malformed to
+ * convert. Never throws.
  */
 export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   const view = viewOf(frame)
-  if (!hasValidHeader(view, 0, frame.length)) return undefined
+  if (!hasValidHeader(view, 0, frame.length) || publishHeader.isStoredBatch(view, 0)) return undefined
   const kind = logHeader.kind(view, 0)
   const count = logHeader.count(view, 0)
   const topicsAt = publishHeader.topicsAt(view, 0)

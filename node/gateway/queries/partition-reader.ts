@@ -6,12 +6,13 @@
 import type { Clock, Entry } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
-import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
+import type { PartitionMessage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
 import { rowBytes } from '../../../wire/frames/split.ts'
 import { noSuchStreamText, type OffsetRange } from '../../../wire/model/stream.ts'
 import type { LogRange } from '../../../wire/redis/results.ts'
-import { runInSlices } from '../../base/time-slice.ts'
+import { nextTurn, runInSlices, TimeSlice } from '../../base/time-slice.ts'
 import {
+  decodedBytesOf,
   isInSpans,
   type Machine,
   type PartitionView,
@@ -21,7 +22,9 @@ import {
   type StreamSegment,
   spanAround,
 } from '../../machine/index.ts'
+import { codecOf } from '../../record-batches/format.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
+import { isSkippedWhole, readDecoded } from '../../streams/decoded-read.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
@@ -80,7 +83,16 @@ export class PartitionReader {
    * Reads the next messages of one partition. Rejects with NotFound if the stream is gone, with OffsetGone if the
    * offset was removed, and with Overloaded while this node fetches the first message from a peer.
    */
-  read({ stream, streamId, partition, offset, end, bytesMax, withAborted }: PartitionRead): Promise<PartitionPage> {
+  read({
+    stream,
+    streamId,
+    partition,
+    offset,
+    end,
+    bytesMax,
+    withAborted,
+    codecMax,
+  }: PartitionRead): Promise<PartitionPage> {
     const most = Math.min(bytesMax, PAGE_BYTES_MAX)
     const plan = () => {
       const view = this.#viewOf(stream, partition)
@@ -89,26 +101,28 @@ export class PartitionReader {
         throw new MeshError('OffsetGone', `the offset ${offset} of '${stream}' has been removed`)
       return view.plan(offset, end, most, PAGE_MESSAGES_MAX, withAborted)
     }
-    return this.readPlanned(stream, plan, most)
+    return this.readPlanned(stream, plan, most, codecMax)
   }
 
   /**
    * Reads the messages that `makePlan` locates in the current state, and returns them with their plan. The result may
    * end before the plan does. Rejects with Overloaded while this node fetches the first message from a peer.
+   * Stored batches are decoded, except for those that `codecMax` allows (see `PartitionRead`).
    */
   async readPlanned<Made extends Plan>(
     stream: string,
     makePlan: () => Made,
     bytesMax = PAGE_BYTES_MAX,
+    codecMax?: number,
   ): Promise<PartitionPage & Pick<Bodies, 'record'> & { readonly plan: Made }> {
     const plan = makePlan()
     const { missing, isLost, ...page } = await (plan.sealed
-      ? this.#sealed(plan.sealed, bytesMax)
-      : this.#logged(plan.ranges))
+      ? this.#sealed(plan.sealed, bytesMax, codecMax)
+      : this.#logged(plan.ranges, codecMax))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
     // and retry if the new plan begins elsewhere.
-    if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax)
+    if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax, codecMax)
     if (!isLost) throw messagesMissingError(stream)
     return { ...page, plan, lost: missing }
   }
@@ -138,10 +152,15 @@ export class PartitionReader {
    * must have pinned the segment, so that its file is not deleted meanwhile.
    */
   async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange> {
-    const size = segment.bytes / (segment.next - segment.first)
+    const size = decodedBytesOf(segment) / (segment.next - segment.first)
     for (let offset = first; offset < end; ) {
       const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
-      const read = await this.#options.segments().read(segment, offset, bytes, end - offset)
+      const read = await readDecoded(this.#options.segments(), {
+        segment,
+        offset,
+        bytesMax: bytes,
+        countMax: end - offset,
+      })
       if (!('ranges' in read)) {
         // The pages are missing. If the segment has left the state, that is no damage: a node that is short of disk
         // space deletes the files of removed segments even while a read has them pinned.
@@ -192,8 +211,25 @@ export class PartitionReader {
     return view
   }
 
-  async #sealed({ partition, segment, offset: from, end, skipped }: SealedRange, bytesMax: number): Promise<Bodies> {
-    const read = await this.#options.segments().read(segment, from, bytesMax, PAGE_MESSAGES_MAX)
+  async #sealed(
+    { partition, segment, offset: from, end, skipped }: SealedRange,
+    bytesMax: number,
+    codecMax: number | undefined,
+  ): Promise<Bodies> {
+    const keepsBatch = (range: StoredRange) => {
+      const { offset, count, batch } = range
+      if (offset >= end || isSkippedWhole(range, skipped)) return true
+      const isWhole = offset >= from && offset + count <= Math.min(end, spanAround(skipped, offset)[1])
+      return isWhole && accepts(codecMax, batch!)
+    }
+    const read = await readDecoded(this.#options.segments(), {
+      segment,
+      offset: from,
+      bytesMax,
+      countMax: PAGE_MESSAGES_MAX,
+      keepsBatch,
+      prefersBatches: codecMax !== undefined,
+    })
     if (!('ranges' in read)) {
       return {
         messages: [],
@@ -202,14 +238,16 @@ export class PartitionReader {
         isLost: true,
       }
     }
-    const messages: OutgoingDelivery[] = []
+    const messages: PartitionMessage[] = []
     const ranges: Ranges = []
     for (const range of read.ranges) {
       const { offset, count } = range
       for (let first = Math.max(from, offset), last = 0; first < Math.min(end, offset + count); first = last) {
         last = Math.min(end, offset + count, spanAround(skipped, first)[1])
         const isPassed = range.isMarker || isInSpans(skipped, first)
-        if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(range, i - offset))
+        if (!isPassed && range.batch !== undefined)
+          messages.push({ ...messageOf(range, 0), message: range.batch, records: count })
+        else if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(range, i - offset))
         addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
       }
     }
@@ -219,25 +257,37 @@ export class PartitionReader {
   /**
    * Reads the ranges from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
    */
-  async #logged(planned: readonly PlannedRange[]): Promise<Bodies> {
+  async #logged(planned: readonly PlannedRange[], codecMax?: number): Promise<Bodies> {
     const reader = new MessageReader()
-    const messages: OutgoingDelivery[] = []
+    let slice: TimeSlice | undefined
+    const messages: PartitionMessage[] = []
     const ranges: Ranges = []
     let bytes = 0
     for (const { partition, offset, count, index, position, tombstone } of planned) {
       if (count === 0) addRange(ranges, partition, offset, 0)
       const entry =
         tombstone || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
+      const batch = entry && reader.readStoredBatch(entry, position)
+      if (batch?.records === count && accepts(codecMax, batch.message)) {
+        bytes += pageBytesOf(batch)
+        if (bytes > PAGE_BYTES_MAX && messages.length > 0) break
+        messages.push(withoutSparseView(batch, entry!, 1))
+        addRange(ranges, partition, offset, count)
+        continue
+      }
+      // The size of the answer does not bound the time for decoding, since each message may come from another batch.
+      // Yield before the first batch too, for callers that read page after page.
+      if (batch !== undefined && slice?.isOver !== false) {
+        await nextTurn(this.#options.clock)
+        slice = new TimeSlice(this.#options.clock)
+      }
       for (let i = 0; i < count; i++) {
         const message = tombstone ? tombstoneOf(tombstone, offset) : entry && reader.read(entry, position + i, 1)
         if (message === undefined)
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
         if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
-        // Copy a message that is only a small part of its log entry. A view would keep the whole entry in memory, and
-        // one answer may draw on thousands of entries.
-        const isSparse = entry !== undefined && SPARSE_FACTOR * count * message.message.length < entry.data.length
-        messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
+        messages.push(entry === undefined || batch !== undefined ? message : withoutSparseView(message, entry, count))
         addRange(ranges, partition, offset + i, 1)
       }
     }
@@ -260,6 +310,20 @@ export class PartitionReader {
       void reading.then(resolve).finally(cancel)
     })
   }
+}
+
+/** Whether a reader with this `codecMax` (see `PartitionRead`) takes the stored batch without decoding. */
+function accepts(codecMax: number | undefined, batch: Uint8Array): boolean {
+  return codecMax !== undefined && codecOf(batch) <= codecMax
+}
+
+/**
+ * Copies a message if `count` messages of its size are only a small part of their log entry. A view would keep the
+ * whole entry in memory, and one answer may draw on thousands of entries.
+ */
+function withoutSparseView(message: PartitionMessage, entry: Entry, count: number): PartitionMessage {
+  const isSparse = SPARSE_FACTOR * count * message.message.length < entry.data.length
+  return isSparse ? { ...message, message: new Uint8Array(message.message) } : message
 }
 
 function startOf({ sealed, ranges }: Plan): string {

@@ -75,7 +75,7 @@ export function applyPublish(
   const frame = read && isKnown(rules, read) ? read : undefined
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
-  processFrame(context, session, to, view, at, frame?.count, (from) => {
+  processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
     const acks = frame!.acks

@@ -193,6 +193,8 @@ const firstVersions = {
    * it passively. If such a queue was deleted, a redrive of its dead letters creates it again.
    */
   keepsSharedLists: 6,
+  /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
+  hasStoredBatches: 6,
   /** Streams get dead letters, and `deadLetter` may name a stream. */
   deadLettersReachStreams: 6,
   /**

@@ -15,6 +15,8 @@ export const PREVIOUS_BYTES = 8
 export const ID_BYTES = 16
 /** A record stores the size of each of its messages in this many bytes. */
 export const MESSAGE_HEADER_BYTES = 4
+/** The record of a stored batch has its decoded size in place of the sizes of the messages, in this many bytes. */
+export const DECODED_SIZE_BYTES = 4
 
 /**
  * Describes a segment file. The object is immutable: a segment that grows gets a new one, so checkpoints and effects
@@ -33,8 +35,10 @@ export interface StreamSegment {
   readonly first: number
   readonly next: number
   readonly pages: number
-  /** The total size of the segment's messages. */
+  /** The total size of the segment's messages. Stored batches count as they are stored, which may be compressed. */
   readonly bytes: number
+  /** How many bytes the segment's stored batches gain when they are decoded. Undefined if they gain none. */
+  readonly expansionBytes?: number
   /** When the segment's first and last range were stored, in machine time and by the wall clock. */
   readonly firstMs: number
   readonly lastMs: number
@@ -42,6 +46,11 @@ export interface StreamSegment {
   readonly lastWallMs: number
   /** The highest message timestamp up to and including the segment's last range. */
   readonly timestampMs: number
+}
+
+/** Returns the approximate size of the segment's messages when its stored batches are decoded. */
+export function decodedBytesOf({ bytes, expansionBytes = 0 }: StreamSegment): number {
+  return bytes + expansionBytes
 }
 
 /**

@@ -4,6 +4,7 @@ import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { replacedStreamText } from '../../../wire/model/stream.ts'
 import { SEEK_IN_FLIGHT_MAX } from '../base/constants.ts'
 import { moveCursor } from '../delivery/groups.ts'
+import { sealStoredBatches } from '../delivery/sealing.ts'
 import { recordUnmatched } from '../delivery/unmatched.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { purgeQueue } from '../lifecycle/queues.ts'
@@ -52,6 +53,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
     cursor.unmatched.clear()
   }
   cursor.match = patterns
+  sealStoredBatches(context, stream)
   recordUnmatched(context, group)
   return undefined
 })

@@ -1,7 +1,8 @@
 /**
  * Seals the older ranges of tails into segments, so that the state stays small however much a stream holds. A seal
  * removes the ranges from the state at once, and emits an effect that makes each node write them to its segment file.
- * Only size triggers a seal, so the messages of a slow stream stay in the log.
+ * Only size triggers a seal, or the first group of a stream with stored batches. So the messages of a slow stream stay
+ * in the log.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -37,6 +38,19 @@ export function sealIfDue(context: ApplyContext, stream: Stream, number: number)
   if (tailRanges > ALL_TAILS_RANGES_MAX || tailBytes > ALL_TAILS_BYTES_MAX) sealLongTails(context)
 }
 
+/**
+ * Seals all stored batches of the stream. Call it when the stream gets a group. A refill from the tail needs the key of
+ * each message, which the state lacks for a stored batch. A backfill from a segment decodes the batch, and has the keys.
+ */
+export function sealStoredBatches(context: ApplyContext, stream: Stream): void {
+  for (const [number, { tail }] of stream.partitions.entries()) {
+    const ranges = tail.rangesThroughStoredBatches
+    if (ranges === 0) continue
+    context.state.walked += ranges
+    sealOldest(context, stream, number, ranges)
+  }
+}
+
 function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): number {
   return streamTotals.segments < SMALL_SEGMENTS_MAX ? segmentBytes : limits.segmentBytesMax
 }
@@ -59,21 +73,28 @@ function sealLongTails(context: ApplyContext): void {
 
 /** Seals the older half of a tail. The newer half stays, so that readers near the end need no segment file. */
 function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): void {
-  const { state, index } = context
-  const partition = stream.partitions[number]!
-  const { tail } = partition
-  recordUnmatchedInPartition(context, stream, number)
+  const { tail } = stream.partitions[number]!
   const withHalfOfBytes = partitionPoint(
     tail.ranges,
     (ranges) => 2 * tail.oldest(ranges).recordBytes < tail.recordBytes,
   )
-  for (let left = Math.max(withHalfOfBytes, tail.ranges >> 1); left > 0; ) {
+  sealOldest(context, stream, number, Math.max(withHalfOfBytes, tail.ranges >> 1))
+}
+
+/** Seals the oldest `count` ranges of a partition's tail. */
+function sealOldest(context: ApplyContext, stream: Stream, number: number, count: number): void {
+  const { state, index } = context
+  const partition = stream.partitions[number]!
+  const { tail } = partition
+  recordUnmatchedInPartition(context, stream, number)
+  for (let left = count; left > 0; ) {
     const fitting = (segment: StreamSegment) =>
       partitionPoint(left, (ranges) => fits(state, stream, extended(segment, tail.oldest(ranges + 1), index)))
     const last = partition.segments.at(-1)
     const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
     const ranges = tail.oldest(Math.max(1, fitting(before)))
-    const segment = extended(before, ranges, index)
+    const expansionBytes = (before.expansionBytes ?? 0) + ranges.sumExpansion()
+    const segment = { ...extended(before, ranges, index), ...(expansionBytes > 0 && { expansionBytes }) }
     state.streamTotals.count(partition, -1)
     partition.putSegment(segment)
     state.streamTotals.count(partition, 1)

@@ -1,5 +1,6 @@
 /** Stores messages in streams, at once or when they are due, and removes them by the stream's retention. */
 
+import type { StoredBatchSize } from '../../../wire/frames/batch.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
@@ -84,6 +85,16 @@ export function rangesOf(
     ranges.push(rangeAt(context, frame, i, end - i, envelope))
   }
   return ranges
+}
+
+/** Returns the range of the stored batch in the current frame. */
+export function storedBatchRange(
+  { index, frame }: ApplyContext,
+  published: PublishFrame,
+  { count, decodedBytes }: StoredBatchSize,
+): LoggedRange {
+  const envelope = { ...envelopeOf(published, 0), decodedBytes }
+  return { index, position: messagePosition(frame, 0), count, bytes: published.size(0), envelope }
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Compacts an entry by removing the messages that are no longer referenced, so that one long-lived message does not
  * keep its neighbours on disk. A removed message leaves no body, topic or attribute behind. The remaining messages keep
- * their numbers and sequences. entry-reader.ts describes and reads the layout.
+ * their numbers and sequences. entry-reader.ts describes and reads the layout. A stored batch stays whole.
  *
  * A compacted entry must never be applied: its commands are missing, and it is not part of the log.
  */
@@ -38,7 +38,7 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
       frames.push(withNumbers(withNeededReports(bytes, ranges), [number]))
       continue
     }
-    if (!isPublishKind(logHeader.kind(view, at)) || needsErrors(frame, ranges)) {
+    if (!isPublishKind(logHeader.kind(view, at)) || frame.messages.isStoredBatch || needsErrors(frame, ranges)) {
       frames.push(withNumbers(bytes, [number]))
       continue
     }

@@ -77,7 +77,10 @@ export class StoredFrame {
     return this.#numbersAt === 0 ? count : this.#numberAt(count - 1) + 1
   }
 
-  /** Converts a message's original number to its index in `messages`. Undefined if compaction removed the message. */
+  /**
+   * Converts a message's original number to its index in `messages`, or in the records of a stored batch. Undefined if
+   * compaction removed the message.
+   */
   rowOf(message: number): number | undefined {
     return message < this.#wholeRows ? message : this.#searchRow(message)
   }

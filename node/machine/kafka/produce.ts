@@ -15,10 +15,11 @@ import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
-import { appendRange, rangesOf } from '../delivery/streams.ts'
+import { appendRange, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
+import { acceptsStoredBatches } from '../routing/stored-batches.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -27,7 +28,7 @@ import type { Route, Session, State, Stream } from '../state/state.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
 import { transactionRowsRejection } from './rules/transactions.ts'
 import { kafkaOf } from './state/kafka.ts'
-import { partitionKey, type StoredBatch } from './state/producers.ts'
+import { partitionKey, type RememberedBatch } from './state/producers.ts'
 
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
 
@@ -42,7 +43,7 @@ export function applyProduce(
   frame: PublishFrame,
   from: number,
 ): number {
-  const { count } = frame
+  const count = frame.sequences
   if (from === count || context.routing <= 0 || !canRetainOutcome(context.state, session)) return from
   const outcome = from > 0 ? inParts : storeBatch(context, session, frame)
   if ('code' in outcome) return rejectTransaction(context, session, to, from, count, outcome)
@@ -52,14 +53,18 @@ export function applyProduce(
   return count
 }
 
-function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame): StoredBatch | Rejection {
+function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame): RememberedBatch | Rejection {
   const { state } = context
-  const { count, batch } = frame
+  const { sequences: count, batch } = frame
   if (batch === undefined || !frame.hasOneTopic) return { code: 'Validation', message: 'the batch is malformed' }
   const { producer, timestampMs } = batch
   const topic = frame.topic(0)
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
+  // This check comes before that of the producer's sequence, so that the stored batches which follow a refused one get
+  // the same rejection.
+  const refusal = batch.stored && storedBatchRejection(state, session, stream)
+  if (refusal !== undefined) return refusal
   const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
   const duplicateOrRejection = producer && checkSequence(state, session, producer, target)
   if (duplicateOrRejection !== undefined) {
@@ -73,13 +78,10 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   if ('code' in routed) return routed
   const streams = routed.streams?.filter((each) => each !== stream) ?? []
   const others: Route = { ...routed, streams: streams.length > 0 ? streams : undefined }
-  const ranges = rangesOf(
-    context,
-    frame,
-    0,
-    count,
-    [stream, ...streams].some(({ compacted }) => compacted !== undefined),
-  )
+  const isOneByOne = [stream, ...streams].some(({ compacted }) => compacted !== undefined)
+  const ranges = batch.stored
+    ? [storedBatchRange(context, frame, batch.stored)]
+    : rangesOf(context, frame, 0, count, isOneByOne)
   const transaction = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)!.transaction : undefined
   const rejection =
     capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
@@ -117,6 +119,22 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
   if (stream === undefined) return noSuchStream(name)
   if (partition < stream.partitions.length) return stream
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
+}
+
+/**
+ * Returns why the session may not append a stored batch to the stream. The state machine cannot validate the records,
+ * so it takes such a batch only from a session inside a node, which is the adapter's. After `Conflict`, the adapter
+ * sends the records again as single messages.
+ */
+function storedBatchRejection(state: State, session: Session, stream: Stream): Rejection | undefined {
+  if (!session.isLocal) return { code: 'Validation', message: 'only the Kafka adapter may send a stored batch' }
+  const routed = route(state, stream.name)
+  if ('code' in routed) return routed
+  if (acceptsStoredBatches(state, stream, routed)) return undefined
+  return {
+    code: 'Conflict',
+    message: `the stream '${stream.name}' or its topic has recipients that need single messages`,
+  }
 }
 
 function deletesKey({ compacted }: Stream, frame: PublishFrame, i: number): boolean {

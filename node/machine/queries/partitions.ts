@@ -1,18 +1,22 @@
 /** A read-only view of one partition, for adapters whose clients read partitions one by one. */
 import type { PartitionOffsets } from '../../../wire/model/stream.ts'
 import type { StreamSegment } from '../base/segment.ts'
-import type { Stream } from '../state/state.ts'
+import { findRoute } from '../routing/route.ts'
+import { acceptsStoredBatches } from '../routing/stored-batches.ts'
+import type { State, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { planRows } from './streams/keys.ts'
 import { planRanges, type ReadPlan } from './streams/streams.ts'
 
 export class PartitionView {
+  readonly #state: State
   readonly #stream: Stream
   readonly #number: number
   readonly #partition: Partition
 
-  constructor(stream: Stream, number: number) {
+  constructor(state: State, stream: Stream, number: number) {
+    this.#state = state
     this.#stream = stream
     this.#number = number
     this.#partition = stream.partitions[number]!
@@ -20,6 +24,12 @@ export class PartitionView {
 
   get streamId(): number {
     return this.#stream.id
+  }
+
+  /** Whether a stored batch for the partition would be accepted in the present state. */
+  get acceptsStoredBatches(): boolean {
+    const routed = findRoute(this.#state, this.#stream.name)
+    return !('code' in routed) && acceptsStoredBatches(this.#state, this.#stream, routed)
   }
 
   /**

@@ -3,7 +3,13 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
 import { idAtTime } from '../../../wire/redis/entry-id.ts'
-import { ID_BYTES, MESSAGE_HEADER_BYTES, PREVIOUS_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
+import {
+  DECODED_SIZE_BYTES,
+  ID_BYTES,
+  MESSAGE_HEADER_BYTES,
+  PREVIOUS_BYTES,
+  RECORD_HEADER_BYTES,
+} from '../base/segment.ts'
 
 export interface Envelope {
   readonly topic: string
@@ -12,6 +18,11 @@ export interface Envelope {
   readonly priority: number | undefined
   /** A message's Redis stream id minus its offset. Stored only in streams that a Redis command has changed. */
   readonly idBase?: bigint | undefined
+  /**
+   * Set if the range is a stored batch (ADR 43): the approximate size of its messages when they are decoded. Their keys
+   * are inside the batch, so `key` is undefined.
+   */
+  readonly decodedBytes?: number | undefined
 }
 
 /** Returns a message's Redis stream id. Without `idBase`, the id consists of the storage time and the offset. */
@@ -35,19 +46,25 @@ export function envelopeDestination({ topic, exchange }: Envelope): string {
 export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
   if (a === b) return true
   const isRoutedAlike = a.key === b.key && a.topic === b.topic && a.exchange === b.exchange
-  return isRoutedAlike && a.priority === b.priority && a.idBase === b.idBase
+  return isRoutedAlike && a.priority === b.priority && a.idBase === b.idBase && a.decodedBytes === b.decodedBytes
+}
+
+/** Returns how many bytes the range gains when it is decoded. That is 0 unless it is a stored batch. */
+export function expansionOf({ envelope, bytes }: { readonly envelope: Envelope; readonly bytes: number }): number {
+  return Math.max(0, (envelope.decodedBytes ?? 0) - bytes)
 }
 
 /** Returns the size of the segment record for `count` messages with a total size of `bytes`. */
 export function recordBytesOf(
-  { topic, exchange = '', key = '', idBase }: Envelope,
+  { topic, exchange = '', key = '', idBase, decodedBytes }: Envelope,
   count: number,
   bytes: number,
   previous?: number,
 ): number {
   const texts = utf8Length(topic) + utf8Length(exchange) + utf8Length(key)
   const optional = (previous === undefined ? 0 : PREVIOUS_BYTES) + (idBase === undefined ? 0 : ID_BYTES)
-  return RECORD_HEADER_BYTES + texts + optional + MESSAGE_HEADER_BYTES * count + bytes
+  const sizes = decodedBytes === undefined ? MESSAGE_HEADER_BYTES * count : DECODED_SIZE_BYTES
+  return RECORD_HEADER_BYTES + texts + optional + sizes + bytes
 }
 
 /** Returns the string's size in UTF-8. The string was decoded from UTF-8, so it has no unpaired surrogates. */

@@ -3,7 +3,8 @@
  * into the log.
  *
  * Streams store messages in *ranges*. A range is a sequence of consecutive messages from one publish frame that have
- * the same envelope. Each range is one row in the tail, and later one record in a segment file.
+ * the same envelope. Each range is one row in the tail, and later one record in a segment file. A stored batch is one
+ * range, and the positions of its messages are the numbers of its records.
  *
  * A range's message count and sizes are the differences between its row and the next row. Rows are never overwritten,
  * so checkpoints and seals can share the arrays.
@@ -11,9 +12,9 @@
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { MESSAGE_HEADER_BYTES } from '../base/segment.ts'
-import { type Envelope, isSameEnvelope, recordBytesOf } from './envelope.ts'
+import { type Envelope, expansionOf, isSameEnvelope, recordBytesOf } from './envelope.ts'
 
-/** The maximum size of the messages in one range of a stream. A single larger message forms a range of its own. */
+/** The maximum size of the messages in one range of a stream. A larger message or stored batch is a range too. */
 export const RANGE_BYTES_MAX = 64 * 1024
 
 /**
@@ -85,6 +86,8 @@ export class Tail {
   /** The tail's ranges are the rows from `#start` (inclusive) to `#end` (exclusive). Earlier rows were dropped. */
   #start = 0
   #end = 0
+  /** The offset after the newest stored batch that was appended. */
+  #storedBatchesEnd = 0
 
   constructor(next: number) {
     this.#sums = [next, 0, 0]
@@ -121,6 +124,20 @@ export class Tail {
   /** The highest message timestamp up to and including the newest range. The tail must not be empty. */
   get lastTimestampMs(): number {
     return this.#value(this.ranges - 1, TIMESTAMP_MS)
+  }
+
+  /** The number of ranges up to and including the newest stored batch, or 0 if the tail has none. */
+  get rangesThroughStoredBatches(): number {
+    return this.#storedBatchesEnd > this.first ? this.numberAt(this.#storedBatchesEnd) : 0
+  }
+
+  /** Returns how many bytes the tail's stored batches gain when they are decoded. It visits each range. */
+  sumExpansion(): number {
+    let sum = 0
+    for (let number = 0; number < this.ranges; number++) {
+      if (this.#envelopes[this.#start + number]!.decodedBytes !== undefined) sum += expansionOf(this.range(number))
+    }
+    return sum
   }
 
   /** Returns the range with this number, counted from the oldest. */
@@ -198,6 +215,7 @@ export class Tail {
     }
     sums[OFFSET] += count
     sums[BYTES] += bytes
+    if (envelope.decodedBytes !== undefined) this.#storedBatchesEnd = sums[OFFSET]
   }
 
   /**

@@ -30,7 +30,7 @@ export class StreamsView extends View {
   readonly isSkipped = this.#byName((stream, offset: number) => stream.partitions[0]!.isSkipped(offset))
   /** A view of one partition, which follows later changes of the state. */
   readonly partition = this.#byName(
-    (stream, number: number) => stream.partitions[number] && new PartitionView(stream, number),
+    (stream, number: number) => stream.partitions[number] && new PartitionView(this.state, stream, number),
   )
   /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>

@@ -121,7 +121,10 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
       const builder = new PublishFrameBuilder(
         frame.pipeline ?? frame.batch ?? (frame.kind === 'publish' ? frame.acks : undefined),
       )
-      for (const [i, topic] of frame.topics.entries()) builder.add(topic, messageOf(frame, i), attributesOf(frame, i))
+      // The machine never looks into a stored batch, so the bytes of its first message can stand for it.
+      if (frame.batch?.stored !== undefined) builder.add(frame.topics[0]!, messageOf(frame, 0))
+      else
+        for (const [i, topic] of frame.topics.entries()) builder.add(topic, messageOf(frame, i), attributesOf(frame, i))
       const published = builder.finish({ group, session, epoch, sequence: frame.sequence, seen })
       return frame.kind === 'publish' ? published : refusePublishFrame(published, 'DiskFull')
     }

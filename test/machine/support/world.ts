@@ -68,9 +68,14 @@ export class World {
   }
 
   open(
-    options: Where & { readonly leaseMs?: number; readonly detachGraceMs?: number; readonly user?: string } = {},
+    options: Where & {
+      readonly leaseMs?: number
+      readonly detachGraceMs?: number
+      readonly user?: string
+      readonly isLocal?: boolean
+    } = {},
   ): Client {
-    const { node = 'n1', bootId = 1, leaseMs = 60_000, detachGraceMs = 1000, user } = options
+    const { node = 'n1', bootId = 1, leaseMs = 60_000, detachGraceMs = 1000, user, isLocal } = options
     const times = { leaseMs, detachGraceMs }
     const nonce = ++this.#nonces
     const [effect] = this.node({
@@ -82,6 +87,7 @@ export class World {
       bootId,
       ...times,
       ...(user && { user }),
+      ...(isLocal && { isLocal }),
     })
     if (effect?.type !== 'attached') throw new Error('the session was not opened')
     return new Client(this, effect)

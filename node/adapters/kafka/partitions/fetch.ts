@@ -4,6 +4,7 @@
  */
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
+import { ZSTD } from '../../../record-batches/compression.ts'
 import type { Request } from '../codec/types.ts'
 import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
@@ -12,12 +13,14 @@ import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, topicFinder } from '../topics/names.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
-/** The most bytes of records in one response, unless its first record is larger. */
+/** The most bytes of records in one response, unless its first record or stored batch is larger. */
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
+/** Clients with an older version of Fetch cannot decompress zstd. They get such batches uncompressed. */
+const ZSTD_FROM_VERSION = 10
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 
 export const fetch: Handler<'Fetch'> = async (request, context) => {
@@ -137,6 +140,8 @@ class PartitionFetch {
   #offset: number
   #sentEnd: number
   #changes = -1
+  /** The size of the stored batch that was added last, or 0. */
+  #batchBytes = 0
 
   constructor(context: RequestContext, topic: string, wanted: Wanted, isCommitted: boolean) {
     this.#context = context
@@ -208,7 +213,7 @@ class PartitionFetch {
   }
 
   async #read(budget: Budget): Promise<void> {
-    // The first record of a response is sent whatever its size, so that a large record cannot block the consumer.
+    // The first record or stored batch of a response is sent whatever its size, so that it cannot block the consumer.
     const isFirst = budget.used === 0
     const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
     const { partition, partitionMaxBytes } = this.#wanted
@@ -217,6 +222,7 @@ class PartitionFetch {
     this.#offsets = offsets
     const end = this.#isCommitted ? offsets.stable : offsets.next
     const most = Math.min(partitionMaxBytes, batches.size + budget.left)
+    const limit = () => (isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
     const visitor: Parameters<typeof visitPage>[2] = {
       page: (messages) => {
         // Preallocate the response's buffer, but not for a single record, which may be too large to be added at all.
@@ -224,17 +230,34 @@ class PartitionFetch {
         if (messages.length > 1) batches.expect(Math.max(0, Math.min(bytes, most - batches.size)))
       },
       record: (offset, record) => {
-        const isAdded = batches.add(offset, record, isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
+        const isAdded = batches.add(offset, record, limit())
         if (isAdded) this.#sentEnd = offset + 1
         else budget.discarded += (record.key?.length ?? 0) + (record.value?.length ?? 0) + record.headers.length
         return isAdded
       },
+      batch: (offset, count, batch) => {
+        const isAdded = batches.addStored(offset, batch, limit())
+        if (isAdded) [this.#sentEnd, this.#batchBytes] = [offset + count, batch.length]
+        else budget.discarded += batch.length
+        return isAdded
+      },
     }
-    const source = { stream: stream.name, streamId: stream.id, partition, end, withAborted: !this.#isCommitted }
+    const codecMax = context.version < ZSTD_FROM_VERSION ? ZSTD - 1 : ZSTD
+    const source = {
+      stream: stream.name,
+      streamId: stream.id,
+      partition,
+      end,
+      codecMax,
+      withAborted: !this.#isCommitted,
+    }
     while (this.#offset < end && !this.isFull) {
       const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
+      // A stored batch is read whole. So stop if the next one probably does not fit, since the last one would not.
       const page =
-        bytesMax > 0 ? await visitPage(context, { ...source, offset: this.#offset, bytesMax }, visitor) : undefined
+        bytesMax > 0 && bytesMax >= this.#batchBytes
+          ? await visitPage(context, { ...source, offset: this.#offset, bytesMax }, visitor)
+          : undefined
       this.#offset = page?.offset ?? this.#offset
       this.isFull = page?.isStopped ?? true
     }

@@ -34,6 +34,8 @@ export interface RecordVisitor {
   page?(messages: readonly OutgoingDelivery[]): void
   /** Called for each record, in offset order. Returns false to stop the read before this record. */
   record(offset: number, record: KafkaRecord): boolean
+  /** Like `record`, for a whole stored batch with `count` records. Needed only if the read has a `codecMax`. */
+  batch?(offset: number, count: number, batch: Uint8Array): boolean
 }
 
 /**
@@ -54,8 +56,13 @@ export async function visitPage(
   visitor.page?.(messages)
   let [row, offset] = [0, read.offset]
   for (const [, first, count] of ranges) {
-    for (offset = first; offset < first + count; offset++) {
-      if (!visitor.record(offset, recordOf(messages[row++]!))) return { offset, isStopped: true }
+    for (offset = first; offset < first + count; ) {
+      const stored = messages[row++]!
+      const { records, message } = stored
+      const isTaken =
+        records === undefined ? visitor.record(offset, recordOf(stored)) : visitor.batch!(offset, records, message)
+      if (!isTaken) return { offset, isStopped: true }
+      offset += records ?? 1
     }
   }
   return { offset, isStopped: false }

@@ -1,4 +1,7 @@
-/** Builds the uncompressed record batches of one partition for a Fetch response. */
+/**
+ * Builds the record batches of one partition for a Fetch response: uncompressed ones from single records, and copies of
+ * stored batches.
+ */
 import { crc32c } from '@node-rs/crc32'
 import { ByteWriter, varintSize, writeInt64 } from '../../../record-batches/bytes.ts'
 import {
@@ -67,6 +70,17 @@ export class BatchWriter {
     batch.lastOffset = offset
     batch.latestMs = Math.max(batch.latestMs, timestampMs)
     batch.count++
+    return true
+  }
+
+  /** Adds a stored batch whose first record has this offset, unless all batches together would then exceed `bytesMax`. */
+  addStored(offset: number, batch: Uint8Array, bytesMax: number): boolean {
+    const out = this.#out
+    if (out.at + batch.length > bytesMax) return false
+    this.#end()
+    out.put(batch)
+    // The checksum does not cover the first offset.
+    writeInt64(out.bytes, out.at - batch.length, offset)
     return true
   }
 

@@ -12,14 +12,15 @@ import type { Restoration } from '../restore.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 
 /**
- * Flags for the fields that a range's stored envelope (topic, exchange, key, priority, Redis id) has. If no flag is
- * set, the range has the envelope of the previous row.
+ * Flags for the fields that a range's stored envelope (topic, exchange, key, priority, Redis id, decoded size of a
+ * stored batch) has. If no flag is set, the range has the envelope of the previous row.
  */
 const HAS_TOPIC = 1
 const HAS_EXCHANGE = 2
 const HAS_KEY = 4
 const HAS_PRIORITY = 8
 const HAS_ID = 16
+const HAS_DECODED_BYTES = 32
 
 /**
  * Encodes a message timestamp. Most equal the time of storing (`wallMs`), and become infinity, which takes one byte.
@@ -75,14 +76,20 @@ export function* readRanges(
 
 function writeEnvelope(out: ChunkWriter, envelope: Envelope, before: Envelope | undefined): void {
   if (before !== undefined && isSameEnvelope(envelope, before)) return out.number(0)
-  const { topic, exchange, key, priority, idBase } = envelope
+  const { topic, exchange, key, priority, idBase, decodedBytes } = envelope
   const bit = (value: unknown, has: number) => (value === undefined ? 0 : has)
   out.number(
-    HAS_TOPIC + bit(exchange, HAS_EXCHANGE) + bit(key, HAS_KEY) + bit(priority, HAS_PRIORITY) + bit(idBase, HAS_ID),
+    HAS_TOPIC +
+      bit(exchange, HAS_EXCHANGE) +
+      bit(key, HAS_KEY) +
+      bit(priority, HAS_PRIORITY) +
+      bit(idBase, HAS_ID) +
+      bit(decodedBytes, HAS_DECODED_BYTES),
   )
   for (const text of [topic, exchange, key]) if (text !== undefined) out.text(text)
   if (priority !== undefined) out.number(priority)
   if (idBase !== undefined) out.text(String(idBase))
+  if (decodedBytes !== undefined) out.number(decodedBytes)
 }
 
 function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope {
@@ -97,6 +104,7 @@ function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope
     key: bits & HAS_KEY ? from.text() : undefined,
     priority: bits & HAS_PRIORITY ? from.integer() : undefined,
     ...(bits & HAS_ID && { idBase: readIdBase(from.text()) }),
+    ...(bits & HAS_DECODED_BYTES && { decodedBytes: from.integer() }),
   }
 }
 

@@ -6,7 +6,7 @@ import { type State, Stream } from '../../state/state.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { type Found, flatMap, map } from '../capture-steps.ts'
-import { allOf, integer, real, streamById, streamByName, text, timer } from '../columns.ts'
+import { allOf, integer, real, since, streamById, streamByName, text, timer } from '../columns.ts'
 import { ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Sections, table } from '../table.ts'
@@ -107,15 +107,17 @@ export const streamSections = {
       partition: integer,
       ...allOf(['epoch', 'index', 'first', 'next', 'pages', 'bytes'], integer),
       ...allOf(['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs', 'timestampMs'], real),
+      expansionBytes: since(6, integer, 0),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          return { ...segment, ...at }
+          return { expansionBytes: 0, ...segment, ...at }
         }),
       ),
-    restore({ stream, partition: number, ...segment }, { references }) {
+    restore({ stream, partition: number, expansionBytes, ...columns }, { references }) {
+      const segment = expansionBytes > 0 ? { ...columns, expansionBytes } : columns
       const partition = partitionAt({ stream, partition: number })
       const { name, first, next } = segment
       const isInPlace = first === (partition.segments.at(-1)?.next ?? first) && first < next && next <= partition.next

@@ -12,7 +12,7 @@ import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
-import { Producer, type StoredBatch, splitPartitionKey } from '../state/producers.ts'
+import { Producer, type RememberedBatch, splitPartitionKey } from '../state/producers.ts'
 
 export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
@@ -37,7 +37,7 @@ export function checkSequence(
   session: Session,
   { id, epoch, sequence, isTransactional }: BatchProducer,
   to: { readonly key: string; readonly stream: number; readonly count: number },
-): StoredBatch | Rejection | undefined {
+): RememberedBatch | Rejection | undefined {
   const producer = kafkaOf(state).producers.get(id)
   const forbidden = producer && denyProducer(state, session, producer)
   if (forbidden !== undefined) return forbidden
@@ -69,7 +69,7 @@ export function rememberBatch(
   session: Session,
   { id, epoch }: BatchProducer,
   { key, stream }: { readonly key: string; readonly stream: number },
-  batch: StoredBatch,
+  batch: RememberedBatch,
 ): void {
   let producer = kafkaOf(state).producers.get(id)
   if (producer === undefined) {

@@ -11,7 +11,8 @@ import type { LoggedRange } from '../../stream/tail.ts'
 
 const CHARACTERS_PER_ROW = 256
 
-export interface StoredBatch {
+/** What is kept of an idempotent producer's batch, to recognize it and to repeat its outcome if it is sent again. */
+export interface RememberedBatch {
   readonly sequence: number
   readonly count: number
   readonly offset: number
@@ -24,7 +25,7 @@ export interface ProducerPartition {
   readonly stream: number
   readonly epoch: number
   /** The producer's last batches, oldest first, for duplicate detection. */
-  readonly batches: readonly StoredBatch[]
+  readonly batches: readonly RememberedBatch[]
 }
 
 export interface KafkaTransaction {

@@ -10,6 +10,7 @@ import {
 } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
+import { expansionOf } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { Span } from '../../stream/spans.ts'
 import { isMarker, type StreamRange } from '../../stream/tail.ts'
@@ -197,7 +198,7 @@ export function planRanges(
     const isPassed = isMarker(range) || partitions[partition]!.isSkipped(offset, withAborted)
     if (isPassed) ranges.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else ranges.push({ partition, offset, count, index: range.index, position: range.position + offset - range.offset })
-    bytes += range.bytes
+    bytes += range.bytes + expansionOf(range)
     // The search for the earliest range costs more with many partitions. So each range counts against `countMax` as one
     // more message for every 16 partitions.
     messages += count + (heads.length >> 4)

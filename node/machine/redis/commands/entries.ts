@@ -9,8 +9,9 @@ import type { SealedIds } from '../../../../wire/redis/operations.ts'
 import type { EntryRange } from '../../../../wire/redis/results.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
 import { SKIPPED_RANGES_MAX } from '../../base/constants.ts'
+import { decodedBytesOf } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import { idAt } from '../../stream/envelope.ts'
+import { expansionOf, idAt } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { isMarker } from '../../stream/tail.ts'
 import type { RedisGroup } from '../state/group.ts'
@@ -175,13 +176,13 @@ export class Entries {
       }
       return {
         ...within(range.offset, range.count),
-        size: range.bytes / range.count,
+        size: (range.bytes + expansionOf(range)) / range.count,
         entryRange: isMarker(range) ? undefined : entryRange,
       }
     }
     const segment = partition.segmentAt(at)!
     const whole = within(segment.first, segment.next - segment.first)
-    const size = segment.bytes / (segment.next - segment.first)
+    const size = decodedBytesOf(segment) / (segment.next - segment.first)
     if (!needsIds) return { ...whole, size, entryRange: (offset, count) => ({ offset, count, id: undefined, segment }) }
     const provided = this.#sealed?.runs ?? []
     const [from = 0, length = 0, id = ''] =

@@ -8,6 +8,7 @@ import { positionFrame, positionMessage } from '../../../../node/machine/entry/e
 import { StoredFrame } from '../../../../node/machine/entry/entry-reader.ts'
 import { type Effect, isInSpans, isMarker, type StreamRange } from '../../../../node/machine/index.ts'
 import { viewOf } from '../../../../wire/frame.ts'
+import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { type SettleItem, SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { endsOf } from '../../../../wire/model/stream.ts'
@@ -16,7 +17,8 @@ import type { Chooser } from '../../random/draws.ts'
 import { consumerGroupsOf } from '../../support/consumer-groups.ts'
 import { scene } from '../../support/scene.ts'
 import { readAll } from '../../support/streams.ts'
-import { ProducerClient, type ProducerFrame } from './client.ts'
+import { codeOf } from '../../support/world.ts'
+import { labelOf, ProducerClient, type ProducerFrame } from './client.ts'
 import { type Message, type Partition, ProducerModel, stableOf } from './model.ts'
 
 type Place = Pick<Message, 'index' | 'position'>
@@ -24,40 +26,74 @@ type Place = Pick<Message, 'index' | 'position'>
 const textOf = ({ index, position }: Place) => `${index} ${position}`
 const HOUR_MS = 3_600_000
 
-/** The stream `p` is sealed early, and `c` is compacted. The queue `q` and the stream `copy` are bound to both. */
+/**
+ * The stream `p` is sealed early, and `c` is compacted. The queue `q` and the stream `copy` are bound to both. The stream
+ * `b` is like `p`, but gets these bindings and its group at random times, and accepts stored batches until then.
+ */
 export class ProducersBesideModel {
   /** The outcomes and situations that have occurred. */
   readonly seen = new Set<string>()
+  readonly #random: Chooser
   readonly #scene = scene()
   readonly #model = new ProducerModel()
   readonly #client: ProducerClient
   readonly #log = new Map<number, Uint8Array>()
-  /** The runs in segments, by partition and offset. */
+  /** The runs in segments, by stream, partition and offset. */
   readonly #sealed = new Map<string, StreamRange>()
   /** For each message of a feed, its place in its batch. */
   readonly #fed = new Map<string, string>()
   readonly #queues = new Map<number, string>()
-  readonly #delivered: Record<string, string[]> = { q: [], 'p.early': [], 'p.late': [] }
+  readonly #delivered: Record<string, string[]> = { q: [], 'p.early': [], 'p.late': [], 'b.late': [] }
   #acks: SettleItem[] = []
 
   constructor(random: Chooser) {
+    this.#random = random
     const { world, client } = this.#scene
     client.control({ type: 'declareStream', stream: 'copy', retention: {}, bind: ['p', 'c'] })
-    for (const stream of ['p', 'c']) {
+    for (const stream of ['p', 'c', 'b']) {
       const isCompacted = stream === 'c'
       const settings = { retention: {}, bind: [stream], segmentBytes: 16_384, compacted: isCompacted }
       client.control({ type: 'declareStream', stream, ...settings })
-      client.queue('q', stream)
+      if (stream === 'b') this.#model.unbound.add(stream)
+      else client.queue('q', stream)
       this.#model.streams.set(stream, { isCompacted, config: '', partitions: [{ first: 0, messages: [] }] })
     }
     for (const queue of ['p.early', 'p.late']) client.control({ type: 'declareGroup', stream: 'p', queue })
     for (const queue of ['q', 'p.early']) this.#consume(queue)
-    this.#client = new ProducerClient(random, world.machine, world.open().session, ['p', 'c'], false)
+    this.#client = new ProducerClient(
+      random,
+      world.machine,
+      world.open({ isLocal: true }).session,
+      ['p', 'c', 'b'],
+      false,
+    )
   }
 
   step(elapsedMs: number): void {
     this.#apply(elapsedMs, this.#client.draw())
+    if (this.#random.chance(0.01)) this.#bindLate()
+    if (this.#random.chance(0.01)) this.#addLateGroup()
     this.#feed()
+  }
+
+  #bindLate(): void {
+    this.#control({ type: 'bind', queue: 'q', pattern: 'b' })
+    this.#control({ type: 'bindStream', stream: 'copy', pattern: 'b' })
+    this.#model.unbound.delete('b')
+  }
+
+  #addLateGroup(): void {
+    if (this.#model.grouped.has('b')) return
+    this.#control({ type: 'declareGroup', stream: 'b', queue: 'b.late' })
+    this.#model.grouped.add('b')
+    this.#consume('b.late')
+  }
+
+  #control(command: ControlCommand): void {
+    this.#model.begin(this.#scene.world.timeMs)
+    const effects = this.#scene.client.control(command)
+    expectEqual(codeOf(effects), 'ok')
+    this.#follow(effects)
   }
 
   /** Lets all transactions time out, and expects that everybody has got exactly the committed messages. */
@@ -65,6 +101,7 @@ export class ProducersBesideModel {
     const { machine } = this.#scene.world
     const { streams, routed } = this.#model
     this.#consume('p.late')
+    this.#addLateGroup()
     for (const elapsedMs of [limits.transactionMsMax, REPLACED_KEPT_MS + 1000]) {
       do this.#feed()
       while (this.#apply(0, []).some(({ type }) => type === 'deliver') || this.#acks.length > 0)
@@ -72,9 +109,15 @@ export class ProducersBesideModel {
     }
     expectEqual(machine.nextTimerMs()! <= machine.timeMs, false)
     this.#expectDelivered('q', [routed], [])
-    const all = streams.get('p')!.partitions.map((each) => each.messages.filter(({ state }) => state === 'committed'))
-    const trimmed = streams.get('p')!.partitions.flatMap(({ first, messages }) => messages.slice(0, first))
-    for (const group of ['p.early', 'p.late']) this.#expectDelivered(group, all, trimmed)
+    for (const group of ['p.early', 'p.late', 'b.late']) {
+      const { partitions } = streams.get(group[0]!)!
+      const all = partitions.map((each) => each.messages.filter(({ state }) => state === 'committed'))
+      this.#expectDelivered(
+        group,
+        all,
+        partitions.flatMap(({ first, messages }) => messages.slice(0, first)),
+      )
+    }
     const lasts = streams.get('c')!.partitions.map((each) => lastsOf(readable(each)))
     expectEqual(this.#read('c'), lasts.map(rowsOf))
   }
@@ -89,7 +132,7 @@ export class ProducersBesideModel {
       const expected = this.#model.apply(frame, world.entries.length, number, result)
       expectEqual([frame, code], [frame, typeof expected === 'string' ? expected : undefined])
       if (typeof expected !== 'string') expectFields(result ?? {}, expected)
-      this.seen.add(`${frame.kind === 'control' ? frame.command.type : 'batch'} ${code ?? 'ok'}`)
+      this.seen.add(`${labelOf(frame)} ${code ?? 'ok'}`)
     }
     this.#follow(effects)
     return effects
@@ -111,19 +154,24 @@ export class ProducersBesideModel {
         plan !== undefined;
         plan = world.machine.streamGroups.planBackfill(queue)
       ) {
-        const { revision, partition, from, offset, skipped } = plan
-        const run = this.#sealed.get(`${partition} ${offset}`)!
-        const next = run.offset + run.count
+        const { revision, partition, from, offset, skipped, segment } = plan
+        const name = this.#streamOf(segment.name)
+        const run = this.#sealed.get(`${name} ${partition} ${offset}`)!
+        const isStored = run.envelope.decodedBytes !== undefined
+        // Only the leader, which decodes a stored batch, knows the keys of its records.
+        const next = isStored ? offset + 1 : run.offset + run.count
+        const { key } = this.#model.streams.get(name)!.partitions[partition]!.messages[offset]!
         const isTaken = !isMarker(run) && !isInSpans(skipped, offset)
         const messages = Array.from({ length: next - offset }, (_, position) => {
           const place = { index: run.index, position: run.position + offset - run.offset + position }
           this.#fed.set(textOf({ index: world.entries.length + 1, position }), textOf(place))
           return Uint8Array.of(0, 1)
         })
-        const attributes = run.envelope.key === undefined ? {} : { key: run.envelope.key }
-        const fed = { session: 1, sequence: 1, publishedMs: 0, destination: 'p', attributes, messages }
+        const attributes = key === undefined ? {} : { key }
+        const fed = { session: 1, sequence: 1, publishedMs: 0, destination: name, attributes, messages }
         const feed = { queue, revision, partition, from, next, missed: offset - from }
         this.seen.add(isTaken ? 'a feed' : isMarker(run) ? 'a sealed marker' : 'a sealed aborted run')
+        if (isStored) this.seen.add(isTaken ? 'a fed stored batch' : 'a sealed aborted stored batch')
         this.#model.begin(world.timeMs)
         this.#follow(world.apply({ kind: 'feed', feed, fed: isTaken ? fed : undefined }))
       }
@@ -142,6 +190,8 @@ export class ProducersBesideModel {
       this.#acks.push({ consumer, firstDelivery, count: indexes.length, outcome: SettleOutcome.accepted, ms: 0 })
       for (const [i, index] of indexes.entries()) {
         const text = this.#expectInLog({ index, position: positions[i]! })
+        // No queue may refer to a stored batch, since it would lack the keys.
+        expectEqual(messageAt(this.#log.get(index), { index, position: positions[i]! })!.startsWith('stored'), false)
         this.#delivered[this.#queues.get(consumer)!]!.push(this.#fed.get(text) ?? text)
       }
     }
@@ -155,9 +205,13 @@ export class ProducersBesideModel {
     this.#compare()
   }
 
+  #streamOf(segment: string): string {
+    return segment.startsWith(`${this.#scene.world.machine.streams.metadata('b')!.id}-`) ? 'b' : 'p'
+  }
+
   #seal(segment: string, run: StreamRange): void {
     for (let i = 0; i < run.count; i++) {
-      this.#sealed.set(`${segment.split('-')[1]} ${run.offset + i}`, run)
+      this.#sealed.set(`${this.#streamOf(segment)} ${segment.split('-')[1]} ${run.offset + i}`, run)
       if (!isMarker(run)) this.#expectInLog({ index: run.index, position: run.position + i })
     }
   }
@@ -175,7 +229,7 @@ export class ProducersBesideModel {
           stable: stableOf(partition),
           next: messages.length,
         })
-        if (!isCompacted) this.#compareEnds(number, partition)
+        if (name === 'p') this.#compareEnds(number, partition)
         const lasts = lastsOf(readable(partition))
         const mayBeGone = (each: Message) =>
           isCompacted && !lasts.includes(each) && !read[number]!.some(([offset]) => offset === each.offset)
@@ -205,7 +259,7 @@ export class ProducersBesideModel {
     return readAll(this.#scene.world.machine, name).map((messages, partition) =>
       messages.flatMap(([offset, index, position]) => {
         if (index > 0) return [[offset, this.#expectInLog({ index, position })] as const]
-        const run = this.#sealed.get(`${partition} ${offset}`)!
+        const run = this.#sealed.get(`${name} ${partition} ${offset}`)!
         return isMarker(run)
           ? []
           : [[offset, textOf({ ...run, position: run.position + offset - run.offset })] as const]
@@ -239,6 +293,7 @@ export class ProducersBesideModel {
 function messageAt(entry: Uint8Array | undefined, { position }: Place): string | undefined {
   const frame = entry && StoredFrame.find(entry, viewOf(entry), positionFrame(position))
   const row = frame?.rowOf(positionMessage(position))
+  if (row !== undefined && frame!.messages.isStoredBatch) return `stored ${frame!.messages.size(0)} ${row}`
   return row === undefined ? undefined : `${frame!.messages.size(row)} ${frame!.messages.keyOf(row)}`
 }
 

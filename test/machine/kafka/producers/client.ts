@@ -16,9 +16,14 @@ export type ProducerFrame = BatchFrame | Extract<TestFrame, { kind: 'control' }>
 export const BOOT = { node: 'n4', bootId: 1 }
 /** A repeated nonce opens no further session. */
 export function opening(nonce: number): TestFrame {
-  const session = { connection: 1, name: 'p', leaseMs: 1000, detachGraceMs: 0 }
+  const session = { connection: 1, name: 'p', leaseMs: 1000, detachGraceMs: 0, isLocal: true }
   return { kind: 'node', command: { type: 'openSession', nonce, ...session, ...BOOT } }
 }
+/** The name under which the tests count the outcomes of such a frame. */
+export function labelOf(frame: ProducerFrame): string {
+  return frame.kind === 'control' ? frame.command.type : frame.batch.stored ? 'stored batch' : 'batch'
+}
+
 export const OPENING = opening(1)
 export const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })
 const UNKNOWN_PRODUCER = Number.MAX_SAFE_INTEGER
@@ -115,9 +120,19 @@ export class ProducerClient {
     }
     const topics = Array<string>(random.oneOf(1, 1, 2, 3, 5, 20)).fill(stream)
     const hasKeys = random.chance(0.6)
+    // Like an adapter whose replica lags, it sometimes sends a stored batch that the stream does not accept.
+    const isStored = random.chance(
+      this.#machine.streams.partition(stream, partition)?.acceptsStoredBatches ? 0.7 : 0.05,
+    )
+    const stored = { count: topics.length, decodedBytes: random.oneOf(0, 100, 50_000) }
     return {
       kind: random.chance(0.04) ? 'refused' : 'publish',
-      batch: { partition, timestampMs: random.maybe(0.6, 0, 77, 1_700_000_000_300, 2 ** 53 - 1), producer },
+      batch: {
+        partition,
+        timestampMs: random.maybe(0.6, 0, 77, 1_700_000_000_300, 2 ** 53 - 1),
+        producer,
+        ...(isStored && { stored }),
+      },
       topics,
       sizes: topics.map(() => 2 + random.below(random.oneOf(50, 50, 1500))),
       attributes: topics.map(() =>

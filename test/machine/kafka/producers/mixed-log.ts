@@ -17,7 +17,7 @@ import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
-import { OPENING, ProducerClient } from './client.ts'
+import { labelOf, OPENING, ProducerClient } from './client.ts'
 
 /**
  * Adds frames of producers at the ends of the log's entries, so that all ids stay the same. They use the log's streams,
@@ -46,7 +46,7 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
     apply(entry, frames)
     for (const frame of frames) {
       const { code = 'ok' } = client.learn(frame, effects.at(-1)!)
-      missing.delete(`${frame.kind === 'control' ? frame.command.type : 'batch'} ${code}`)
+      missing.delete(`${labelOf(frame)} ${code}`)
     }
   }
   for (let left = 10; left > 0; left--) apply(entries.at(-1)!, [], false)

@@ -10,6 +10,8 @@ export interface Message {
   readonly position: number
   readonly key: string | undefined
   readonly offset: number
+  /** Whether its topic had bindings when it was stored, so that it goes to them once it is committed. */
+  readonly isRouted?: boolean
   state: 'open' | 'committed' | 'aborted' | 'marker'
 }
 
@@ -48,6 +50,9 @@ export class ProducerModel {
   readonly streams = new Map<string, { isCompacted: boolean; config: string; partitions: Partition[] }>()
   /** The messages that bound queues and streams have got, in this order. */
   readonly routed: Message[] = []
+  /** The streams to whose topics nothing else is bound, and those that have a group. */
+  readonly unbound = new Set<string>()
+  readonly grouped = new Set<string>()
   /** Each is `stream partition offset metadata`, by its stream and partition. There is one consumer group. */
   readonly offsets = new Map<string, string>()
   readonly #producers = new Map<number, Producer>()
@@ -74,6 +79,8 @@ export class ProducerModel {
     const { producer: sender } = frame.batch
     const partition = this.#partition(frame.topics[0]!, frame.batch.partition)
     if (partition === undefined) return 'NotFound'
+    const isRouted = !this.unbound.has(frame.topics[0]!)
+    if (frame.batch.stored && (isRouted || this.grouped.has(frame.topics[0]!))) return 'Conflict'
     const [offset, count] = [partition.messages.length, frame.topics.length]
     let transaction: Transaction | undefined
     if (sender !== undefined) {
@@ -96,10 +103,18 @@ export class ProducerModel {
     }
     const state = transaction === undefined ? 'committed' : 'open'
     const messages = frame.topics.map((_, i): Message => {
-      return { index, position: number * 2 ** 20 + i, key: attributesOf(frame, i).key, offset: offset + i, state }
+      return {
+        index,
+        position: number * 2 ** 20 + i,
+        key: attributesOf(frame, i).key,
+        offset: offset + i,
+        isRouted,
+        state,
+      }
     })
     partition.messages.push(...messages)
-    ;(transaction?.messages ?? this.routed).push(...messages)
+    if (transaction !== undefined) transaction.messages.push(...messages)
+    else if (isRouted) this.routed.push(...messages)
     return { firstOffset: offset }
   }
 
@@ -181,7 +196,7 @@ export class ProducerModel {
       messages.push({ index: 0, position: 0, key: undefined, offset: messages.length, state: 'marker' })
     }
     if (!isCommitted) return
-    this.#committed.push(...transaction.messages)
+    this.#committed.push(...transaction.messages.filter(({ isRouted }) => isRouted))
     for (const text of transaction.offsets) this.offsets.set(text.split(' ', 2).join(' '), text)
   }
 

@@ -9,7 +9,7 @@ import { PRODUCER_SECTIONS, withProducers } from './all-sections.ts'
 import { ProducersBesideModel } from './beside-model.ts'
 import { withRandomProducers } from './mixed-log.ts'
 
-const ACCEPTED = ['batch', ...PRODUCER_COMMANDS].map((type) => `${type} ok`)
+const ACCEPTED = ['batch', 'stored batch', ...PRODUCER_COMMANDS].map((type) => `${type} ok`)
 /** Runs are added one by one until they have reached everything. */
 const MORE_RUNS_MAX = 40
 
@@ -28,6 +28,7 @@ it('Readers, groups, queues and compacted streams get exactly the committed mess
     ...['DiskFull', 'Fenced', 'NotFound', 'OutOfSequence', 'Precondition'].map((code) => `batch ${code}`),
     ...['initProducer Fenced', 'endTransaction Fenced', 'endTransaction Precondition'],
     ...['a feed', 'a sealed marker', 'a sealed aborted run'],
+    ...['stored batch Conflict', 'stored batch OutOfSequence', 'a fed stored batch', 'a sealed aborted stored batch'],
   ])
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const random = new Chooser(seed)

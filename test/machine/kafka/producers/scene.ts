@@ -17,6 +17,8 @@ interface Batch {
   readonly timestampMs?: number
   readonly size?: number
   readonly from?: Client
+  /** Makes it a stored batch, which has `size` bytes in all. */
+  readonly decodedBytes?: number
 }
 
 /** The number of messages, or their keys, or their attributes. */
@@ -39,13 +41,14 @@ export function producerScene(declaration: Declaration = {}, given?: World, vers
     client.control({ type: 'declareStream', stream, retention: {}, bind: [stream], ...more })
   declare('s', declaration)
   const frameOf = (messages: Messages, batch: Batch = {}): BatchFrame => {
-    const { stream = 's', partition = 0, producer, timestampMs, size = 2, from = client } = batch
+    const { stream = 's', partition = 0, producer, timestampMs, size = 2, from = client, decodedBytes } = batch
     const all = typeof messages === 'number' ? Array<MessageAttributes>(messages).fill({}) : messages
     const attributes = all.map((each) => (typeof each === 'string' ? { key: each } : each))
     from.seen = from.sequence - 1
     const frame = { ...from.publishAt(from.sequence), topics: all.map(() => stream), sizes: all.map(() => size) }
     from.sequence += all.length
-    return { ...frame, attributes, batch: { partition, timestampMs, producer } }
+    const stored = decodedBytes !== undefined && { stored: { count: all.length, decodedBytes } }
+    return { ...frame, attributes, batch: { partition, timestampMs, producer, ...stored } }
   }
   const send = (messages: Messages, batch?: Batch) => offsetOf(world.apply(frameOf(messages, batch)))
   return {

@@ -1,0 +1,95 @@
+/** Reads from a segment, and turns the stored batches (ADR 43) among its records into ranges of single messages. */
+import { limits } from '../../wire/limits.ts'
+import { decodedBytesOf, isInSpans, type SealedRange, type StreamSegment, spanAround } from '../machine/index.ts'
+import { decodeBatch } from '../record-batches/stored-batch.ts'
+import type { StoredRange } from './record.ts'
+import type { SegmentRead, SegmentReader } from './segment-reader.ts'
+
+export interface DecodedRead {
+  readonly segment: StreamSegment
+  readonly offset: number
+  /** The limits of the result, which count decoded messages. The result has at least one range. */
+  readonly bytesMax: number
+  readonly countMax: number
+  /** Whether to leave a stored batch as it is, because the caller skips it or passes it on whole. */
+  readonly keepsBatch?: (range: StoredRange) => boolean
+  /** Set if the caller expects to keep most stored batches, so that the limits need no allowance for their decoding. */
+  readonly prefersBatches?: boolean
+}
+
+/**
+ * Like `SegmentReader.read`, but replaces each stored batch with one range for each run of messages that share a key.
+ * Such ranges begin at `offset` at the earliest, and the result may end inside a batch.
+ */
+export async function readDecoded(reader: Pick<SegmentReader, 'read'>, wanted: DecodedRead): Promise<SegmentRead> {
+  const { segment, offset, bytesMax, countMax, prefersBatches = false } = wanted
+  const read = await (segment.expansionBytes === undefined
+    ? reader.read(segment, offset, bytesMax, countMax)
+    : prefersBatches
+      ? reader.read(segment, offset, bytesMax, Number.POSITIVE_INFINITY)
+      : reader.read(segment, offset, Math.ceil((bytesMax * segment.bytes) / decodedBytesOf(segment)), countMax))
+  const hasBatches = 'ranges' in read && read.ranges.some(({ batch }) => batch !== undefined)
+  return hasBatches ? { ranges: decodeRanges(read.ranges, wanted) } : read
+}
+
+/** Whether one of the spans covers all offsets of the range, as it does for a batch of an aborted transaction. */
+export function isSkippedWhole({ offset, count }: StoredRange, skipped: SealedRange['skipped']): boolean {
+  return isInSpans(skipped, offset) && spanAround(skipped, offset)[1] >= offset + count
+}
+
+function decodeRanges(
+  stored: readonly StoredRange[],
+  { offset, bytesMax, countMax, keepsBatch }: DecodedRead,
+): StoredRange[] {
+  const ranges: StoredRange[] = []
+  let [bytes, count] = [0, 0]
+  const isFull = () => bytes >= bytesMax || count >= countMax
+  for (const range of stored) {
+    if (isFull()) break
+    if (range.batch === undefined || keepsBatch?.(range) === true) {
+      ranges.push(range)
+      bytes += range.batch?.length ?? range.messages!.reduce((sum, { length }) => sum + length, 0)
+      count += range.batch === undefined ? range.count : 1
+      continue
+    }
+    const batch = decodeBatch(range.batch)
+    let last: OpenRange | undefined
+    for (let i = Math.max(0, offset - range.offset); i < range.count && !isFull(); i++) {
+      const { message, key } = batch.message(i)
+      if (last === undefined || last.envelope.key !== key || last.count === limits.frameMessagesMax) {
+        last = emptyRangeAt(range, i, key)
+        ranges.push(last)
+      }
+      last.messages.push(message)
+      last.count++
+      bytes += message.length
+      count++
+    }
+  }
+  return ranges
+}
+
+interface OpenRange extends StoredRange {
+  count: number
+  readonly messages: Uint8Array[]
+}
+
+/** Begins a range for the messages of a stored batch from its record `i` on. */
+function emptyRangeAt(batch: StoredRange, i: number, key: string | undefined): OpenRange {
+  const { session, publishedMs, wallMs, timestampMs } = batch
+  const { topic, exchange, priority, idBase } = batch.envelope
+  return {
+    offset: batch.offset + i,
+    count: 0,
+    session,
+    sequence: batch.sequence + i,
+    publishedMs,
+    wallMs,
+    timestampMs,
+    isMarker: false,
+    envelope: { topic, exchange, key, priority, idBase },
+    previous: undefined,
+    messages: [],
+    batch: undefined,
+  }
+}
