@@ -6,6 +6,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import {
   endsOf,
+  keepsLatestOnly,
   OLDEST_OFFSET,
   STREAMS_VERSION,
   type StreamCursor,
@@ -62,7 +63,7 @@ export class PageSource {
     if (this.#read.key !== undefined && info.maxKeys === undefined) {
       throw new MeshError('Precondition', `a read by key needs keys, which the stream '${this.#name}' does not keep`)
     }
-    const isSnapshot = start.kind === 'first' && (info.maxBytes !== undefined || info.isCompacted === true)
+    const isSnapshot = start.kind === 'first' && keepsLatestOnly(info)
     const ends = partitions.map(endsOf)
     const resolved = isSnapshot ? ends.map(() => 0) : startOffsets(info, start, source)
     // Retention may remove the oldest messages before the first read. That does not count as a gap, unless those

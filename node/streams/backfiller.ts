@@ -5,7 +5,8 @@
  * wait to be appended to a stream are copied in the same way.
  *
  * One backfill is in flight at a time, and the groups take turns. So backfills leave most of the log's throughput to
- * the clients.
+ * the clients. While no backfill is due, the leader checks the topics of sealed messages for groups that filter them
+ * (topic-scan.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -14,16 +15,20 @@ import {
   byOrder,
   type CopyPlan,
   encodeBackfillFrame,
+  encodeNodeCommand,
   envelopeDestination,
   isInSpans,
   matchesAny,
+  type ScanPlan,
   type StreamGroupsView,
   type StreamsView,
   spanAround,
 } from '../machine/index.ts'
 import type { GroupBackfiller } from '../replica/ports.ts'
 import { isSkippedWhole, readDecoded } from './decoded-read.ts'
+import type { StoredRange } from './record.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
+import { scanResultOf } from './topic-scan.ts'
 
 /** The most bytes that one backfill copies from a segment to a group's queue. A larger message is copied alone. */
 const BACKFILL_BYTES_MAX = 512 * 1024
@@ -39,7 +44,7 @@ export interface BackfillerOptions {
   readonly clock: Clock
   readonly group: number
   readonly machine: {
-    readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planBackfill' | 'cursorOf'>
+    readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planBackfill' | 'planScan' | 'cursorOf'>
     readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
   }
   /**
@@ -59,6 +64,8 @@ export class Backfiller implements GroupBackfiller {
    * The ids of the stream groups that may need a backfill and of the streams with waiting dead letters, in FIFO order.
    */
   readonly #due = new Set<number>()
+  /** The ids of the stream groups that may need a scan of topics, in FIFO order. */
+  readonly #scansDue = new Set<number>()
   #isLeading = false
   #isRunning = false
   #checked = 0
@@ -77,6 +84,7 @@ export class Backfiller implements GroupBackfiller {
   stop(): void {
     this.#isLeading = false
     this.#due.clear()
+    this.#scansDue.clear()
     this.#checkBackfill?.()
   }
 
@@ -97,12 +105,11 @@ export class Backfiller implements GroupBackfiller {
 
   async #run(): Promise<void> {
     try {
-      // This loop also visits the ids that are added while it awaits, since a Set is iterated in insertion order.
-      for (const id of this.#due) {
-        this.#due.delete(id)
-        const plan = this.#options.machine.streamGroups.planBackfill(id)
-        if (plan !== undefined && !this.#options.space.isShortFor(BACKFILL_BYTES_MAX)) await this.#backfill(plan)
-        if (this.#options.machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
+      while (this.#due.size + this.#scansDue.size > 0) {
+        const ids = this.#due.size > 0 ? this.#due : this.#scansDue
+        const id = ids.values().next().value!
+        ids.delete(id)
+        await (ids === this.#due ? this.#serve(id) : this.#scan(id))
         if (++this.#checked % GROUPS_PER_TURN === 0)
           await new Promise<void>((resolve) => this.#options.clock.defer(resolve))
       }
@@ -111,21 +118,42 @@ export class Backfiller implements GroupBackfiller {
     }
   }
 
-  async #backfill(plan: BackfillPlan): Promise<void> {
-    const { group, machine, reader } = this.#options
-    const { segment, offset, skipped } = plan
-    const read = await readDecoded(reader, {
-      segment,
-      offset,
-      bytesMax: BACKFILL_BYTES_MAX,
-      countMax: BACKFILL_MESSAGES_MAX,
-      keepsBatch: (range) => isSkippedWhole(range, skipped),
-    }).catch((error) => {
-      // A MeshError means that a page of the segment is not available yet. The next periodic `check` retries the
-      // backfill.
+  async #serve(id: number): Promise<void> {
+    const { machine, space } = this.#options
+    const plan = machine.streamGroups.planBackfill(id)
+    if (plan === undefined) this.#scansDue.add(id)
+    else if (!space.isShortFor(BACKFILL_BYTES_MAX)) await this.#backfill(plan)
+    if (machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
+  }
+
+  /** Resolves to undefined if this node no longer leads, or a page is not available yet. The next `check` retries. */
+  async #read(
+    { segment, offset }: ScanPlan,
+    keepsBatch: (range: StoredRange) => boolean,
+  ): Promise<SegmentRead | undefined> {
+    const wanted = { segment, offset, bytesMax: BACKFILL_BYTES_MAX, countMax: BACKFILL_MESSAGES_MAX, keepsBatch }
+    const read = await readDecoded(this.#options.reader, wanted).catch((error) => {
       if (!(error instanceof MeshError)) throw error
+      return undefined
     })
-    if (read === undefined || !this.#isLeading) return
+    return this.#isLeading ? read : undefined
+  }
+
+  async #scan(id: number): Promise<void> {
+    const { group, machine } = this.#options
+    const plan = machine.streamGroups.planScan(id)
+    const read = plan && (await this.#read(plan, () => true))
+    if (plan === undefined || read === undefined) return
+    await this.#propose([encodeNodeCommand(group, scanResultOf(plan, read))], () => {
+      const next = machine.streamGroups.planScan(id)
+      return next?.revision !== plan.revision || next.partition !== plan.partition || next.offset !== plan.offset
+    })
+  }
+
+  async #backfill(plan: BackfillPlan): Promise<void> {
+    const { group, machine } = this.#options
+    const read = await this.#read(plan, (range) => isSkippedWhole(range, plan.skipped))
+    if (read === undefined) return
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {
       const cursor = machine.streamGroups.cursorOf(plan.queue, plan.partition)

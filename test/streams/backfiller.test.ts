@@ -52,7 +52,12 @@ it('Many groups are checked over several event-loop turns', async () => {
     clock: systemClock,
     group: 0,
     machine: {
-      streamGroups: { ids: () => ids.values(), planBackfill: (id) => void checked.push(id), cursorOf: () => undefined },
+      streamGroups: {
+        ids: () => ids.values(),
+        planBackfill: (id) => void checked.push(id),
+        planScan: () => undefined,
+        cursorOf: () => undefined,
+      },
       streams: { planCopies: () => undefined, deadLetters: { count: 0, streamIds: [], of: () => undefined } },
     },
     copies: { framesOf: () => expect.unreachable() },

@@ -124,9 +124,7 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     const seen: unknown[] = []
     await group.consume(({ body }) => void seen.push(body))
     expect(await group.receive()).toEqual([])
-    // The filler counts only if it was sealed before the group could see its topic.
-    const ready = source === 'segments' ? 3 : 2
-    expect(await group.stats()).toMatchObject({ ready, group: { offsets: [0], unread: [ready] } })
+    expect(await group.stats()).toMatchObject({ ready: 2, group: { offsets: [0], unread: [2] } })
     await mesh.advance(500)
     expect(seen).toEqual([0, 1])
   })

@@ -37,9 +37,6 @@ async function drain(from = group): Promise<Message[]> {
 describe.each(['the tail', 'segments'])('a group that reads from %s', (source) => {
   beforeEach(() => orders.declare({ retention: 'forever', ...(source === 'segments' && { segmentBytes: 16_384 }) }))
 
-  /** A message that does not match counts as backlog if it was sealed before the group's declaration or seek. */
-  const sealedFiller = Number(source === 'segments')
-
   /** A large message on another topic makes the stream seal all before it. */
   async function append(numbers: readonly number[], keyOf?: (n: number) => string) {
     const acks = await Promise.all(numbers.map((n) => orders.append('a', n, { key: keyOf?.(n) })))
@@ -53,7 +50,7 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     await mesh.advance(5_000)
     const other = orders.group('other')
     await Promise.all([group.declare({ match: 'a' }), other.declare({ start: { offset: 2_999 } })])
-    expect(await group.lag()).toEqual({ messages: 3_000 + sealedFiller, ms: 5_000, missed: 0 })
+    expect(await group.lag()).toEqual({ messages: 3_000, ms: 5_000, missed: 0 })
     const messages = await drain()
     expect(bodiesOf(messages)).toEqual(upTo(3_000))
     expect(messages.map(({ id }) => id)).toEqual(acks.map(({ id }) => id))
@@ -91,7 +88,8 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     await held!.nack()
     expect(bodiesOf(await drain())).toEqual(upTo(7, 3))
     expect(await group.seek('first')).toEqual({ before: 0, after: 12 })
-    expect(await group.purge()).toEqual({ ready: 10 + 2 * sealedFiller, delayed: 0 })
+    await mesh.advance(0)
+    expect(await group.purge()).toEqual({ ready: 10, delayed: 0 })
     expect(await drain()).toEqual([])
   })
 

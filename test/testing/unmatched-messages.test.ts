@@ -43,7 +43,7 @@ it('misses only the matching messages that the retention removes', async () => {
   await append('created', 100)
   await stream.setRetention({ count: 30 })
   expect(await group.lag()).toMatchObject({ messages: 0, missed: 3 })
-  expect((await Promise.all([group.receive(), mesh.advance(1_000)]))[0]).toEqual([])
+  expect(await group.receive()).toEqual([])
   expect(await group.lag()).toMatchObject({ messages: 0, missed: 3 })
 })
 
@@ -63,4 +63,37 @@ it('checks the tail at its creation and after a seek, and still gets these messa
   await group.declare({ match: ['paid', 'created'] })
   expect((await group.lag()).messages).toBe(6)
   expect(await group.receive({ max: 10 })).toHaveLength(6)
+})
+
+it.each([
+  ['is created', async () => {}, () => group.declare({ match: 'paid' })],
+  ['gets its match', () => group.declare(), () => group.declare({ match: 'paid' })],
+  ['seeks back', () => group.declare({ match: 'paid' }), () => group.seek('first')],
+])('leaves out what was sealed before the group %s', async (_, before, after) => {
+  await before()
+  await append('created', 5_000)
+  await append('paid', 3)
+  await append('created', 300)
+  await after()
+  await append('created', 2)
+  await mesh.advance(0)
+  expect((await group.lag()).messages).toBe(3)
+  await group.declare({ match: [] })
+  expect((await group.lag()).messages).toBe(5_305)
+})
+
+it('counts a removed message once if a new match excludes it too', async () => {
+  await group.declare()
+  const { id } = (await append('created', 300))[7]!
+  await append('paid', 3)
+  await group.remove(id)
+  await group.declare({ match: 'paid' })
+  await mesh.advance(0)
+  expect((await group.lag()).messages).toBe(3)
+})
+
+it('answers a receive as soon as the last segment has turned out to have nothing for the group', async () => {
+  await append('created', 300)
+  await group.declare({ match: 'paid' })
+  expect(await group.receive()).toEqual([])
 })

@@ -72,6 +72,18 @@ describe.each([
     expect(await drain()).toEqual([0, 1, 2, 3, 4, 5, 7])
   })
 
+  it.each([
+    ['without a consumer', async () => {}],
+    ['after a consumer has passed it', drain],
+    ['after a seek', () => group.seek('new')],
+    ['after another removal', async () => group.remove((await stream.append('a', 5)).id)],
+  ])('is not missed if it was removed before retention took it, %s', async (_, then) => {
+    await group.remove(ids[1]!)
+    await stream.setRetention({ count: 1 })
+    await then()
+    expect([(await group.lag()).missed, (await stream.group('other').lag()).missed]).toEqual([4, 5])
+  })
+
   it('is shown by get, peek and list, after the messages that the group has taken', async () => {
     expect(await group.get(ids[3]!)).toMatchObject({ id: ids[3], body: 3, state: 'ready', attempt: 1 })
     expect(await group.promote(ids[3]!)).toBe(false)

@@ -4,6 +4,7 @@
  * (docs/internals/adr/0038-defaults-yield-to-a-second-protocol.md).
  */
 import type { QueueSettings } from './queue-settings.ts'
+import { RETENTION_LIMITS } from './stream.ts'
 
 /**
  * The first machine version in which one protocol's default settings give way to a second protocol, and in which
@@ -18,7 +19,6 @@ export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', 
 
 /** The queue settings that can be a protocol's defaults. Any of them can be unset without invalidating the others. */
 export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
-export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
 /** The stream settings that can be a protocol's defaults. `binding` is whether the stream is bound to its own name. */
 export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const
 

@@ -22,7 +22,7 @@ export interface RetentionLimits {
   readonly count?: number | undefined
 }
 
-export const RETENTION_LIMITS: readonly (keyof RetentionLimits)[] = ['ageMs', 'bytes', 'count']
+export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
 
 /** Returns why this value is not a map of retention limits. An empty map keeps messages forever. */
 export function retentionProblem(value: unknown): string | undefined {
@@ -88,6 +88,11 @@ export function endsOf(
 ): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {
   const { next, stable = next, readableEnd = stable, confirmedEnd = stable } = partition
   return { stable, readableEnd, confirmedEnd }
+}
+
+/** Whether the stream keeps only the last message of each key: it is a store or a compacted stream. */
+export function keepsLatestOnly({ maxBytes, isCompacted }: StreamInfo): boolean {
+  return maxBytes !== undefined || isCompacted === true
 }
 
 /** The number of messages that can be read. */

@@ -84,7 +84,9 @@ export interface SessionView {
   partition(
     stream: string,
     number: number,
-  ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
+  ):
+    | { readonly streamId: number; readonly offsets: PartitionOffsets; readonly newestValueOffset: number | undefined }
+    | undefined
   /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
   watchStream(stream: string, onChange: () => void): () => void
 

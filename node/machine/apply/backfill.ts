@@ -7,11 +7,12 @@
  * Messages that the retention has removed since the leader read them are left out: they already count as missed.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { enqueueInGroup, missedBetween, partsAround } from '../delivery/groups.ts'
+import { enqueueInGroup, missedBetween, partsAround, sealedPartitionOf } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
 import { readBackfillFrame } from '../entry/backfill-frame.ts'
 import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import type { State, StreamGroup } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { applyDeadLetterCopy } from './dead-letter-copy.ts'
 
@@ -35,6 +36,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   cursor.backfilledMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length
   context.markDispatched(group)
+  endOverdueWaits(context.state, group)
   if (published === undefined || kept === 0) return
   const skipped = Math.max(0, count - kept)
   const range = { index: context.index, position: messagePosition(context.frame, skipped), count: count - skipped }
@@ -43,4 +45,13 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   cursor.takenMs = backfill.publishedMs
   const whole = { ...range, bytes: published.size(skipped, range.count), envelope: envelopeOf(published, 0) }
   for (const part of partsAround(whole, firstBackfilled, removed)) enqueueInGroup(context, group, part)
+}
+
+/** After the group's last backfill, the receives that have waited for it beyond their timeouts need wait no longer. */
+function endOverdueWaits(state: State, group: StreamGroup): void {
+  if (!state.rules.endsWaitsAfterBackfill || sealedPartitionOf(group) !== undefined) return
+  state.walked += group.queue.consumers.size
+  for (const { wait, timedOutMs, served } of group.queue.consumers.values()) {
+    if (timedOutMs <= state.timeMs && !served) state.waits.set(wait!, state.timeMs)
+  }
 }

@@ -1,5 +1,5 @@
 /**
- * Applies node frames, which carry the commands that nodes issue about sessions and time (entry/node-command.ts). An
+ * Applies node frames, which carry the commands that nodes issue themselves (entry/node-command.ts). An
  * invalid command has no effect. Only an invalid request to open or attach a session is answered with a rejection,
  * provided that it names the requesting boot and its nonce.
  */
@@ -8,8 +8,10 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
+import { UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
 import { isRange } from '../base/ranges.ts'
 import { isDelay, isName } from '../commands/result.ts'
+import { recordScan } from '../delivery/unmatched.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
 import {
@@ -24,6 +26,7 @@ import {
 import { noteDisruption, protocolNodeCommands } from '../protocols.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
+import type { Span } from '../stream/spans.ts'
 
 /**
  * The handler of each command. The type makes the compiler reject a command of entry/node-command.ts that is missing
@@ -36,6 +39,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   nodeStarted,
   advertise,
   nodeLost,
+  topicsScanned,
   ...protocolNodeCommands,
   // `advance` only moves machine time forward, which the entry's timestamp has done before its frames are applied.
   advance: () => {},
@@ -126,6 +130,22 @@ function advertise({ state }: ApplyContext, fields: Fields): void {
   // Advertising an address proves that the node is alive, so its boot no longer counts as lost.
   boot.lost = false
   state.endpoints.advertise({ protocol, node, bootId, address })
+}
+
+function topicsScanned(context: ApplyContext, { queue, revision, partition, first, end, unmatched }: Fields): void {
+  const group = isNumber(queue) && context.state.rules.countsMatchingMessages && context.state.groups.get(queue)
+  if (!group || !isNumber(partition) || !isNumber(first) || !isNumber(end)) return
+  context.markBackfillDue(group)
+  const isCurrent = revision === group.cursor.revision && end <= (group.stream.partitions[partition]?.stable ?? -1)
+  if (isCurrent && areSpansWithin(unmatched, first, end)) recordScan(context, group, partition, [first, end], unmatched)
+}
+
+/** Whether the value is a list of ascending spans that do not overlap, and lie between the offsets `first` and `end`. */
+function areSpansWithin(value: unknown, first: number, end: number): value is Span[] {
+  if (!Array.isArray(value) || value.length > UNMATCHED_SPANS_PER_GROUP_MAX) return false
+  if (!value.every((span) => Array.isArray(span) && span.length === 2)) return false
+  const bounds = [first, ...value.flat(), end]
+  return bounds.every((bound, i) => isNumber(bound) && (i === 0 || bound >= bounds[i - 1]))
 }
 
 function heldDeliveries(value: Value): HeldDeliveries[] | undefined {

@@ -31,6 +31,12 @@ export class NumberSets {
     return set === undefined ? 0 : set.length - rankOf(set, first)
   }
 
+  /** Returns the values from `first` on and below `end`, ascending. */
+  between(key: number, first: number, end: number): readonly number[] {
+    const set = this.#sets.get(key)
+    return set === undefined ? NONE : set.slice(rankOf(set, first), rankOf(set, end))
+  }
+
   /** Deletes and returns the values from `first` on and below `end`, ascending. */
   take(key: number, first: number, end: number): readonly number[] {
     const set = this.#sets.get(key)

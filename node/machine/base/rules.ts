@@ -164,7 +164,7 @@ const firstVersions = {
   /**
    * A partition records the offsets of Kafka's transaction markers and aborted messages, and lag and lengths count only
    * confirmed messages. The purge of a stream group, and a Redis group that starts at the end of its stream, do not
-   * skip the messages of an open transaction.
+   * skip the messages of an open transaction. Markers and aborted messages do not prevent a deletion with `ifEmpty`.
    */
   countsConfirmedMessages: 6,
   /**
@@ -225,6 +225,8 @@ const firstVersions = {
    * (`match`) is known to exclude.
    */
   countsMatchingMessages: 6,
+  /** A receive that has waited beyond its timeout for a backfill is answered in the entry of the last backfill. */
+  endsWaitsAfterBackfill: 6,
   /**
    * The processing time that a settlement reports for the metrics is measured only from the delivery that the
    * settlement names. Previously it could come from a later delivery if the named one was already settled.

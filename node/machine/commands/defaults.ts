@@ -3,6 +3,7 @@
  * starts first. A setting that a user has chosen replaces a default. Of two defaults, the one that keeps data longer
  * wins.
  */
+
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import {
   amqpDefaultsOf,
@@ -10,9 +11,9 @@ import {
   isProtocolTag,
   Protocol,
   type ProtocolDefaults,
-  RETENTION_LIMITS,
 } from '../../../wire/model/protocol-defaults.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'

@@ -5,15 +5,16 @@ import { replacedStreamText } from '../../../wire/model/stream.ts'
 import { SEEK_IN_FLIGHT_MAX } from '../base/constants.ts'
 import { moveCursor } from '../delivery/groups.ts'
 import { sealStoredBatches } from '../delivery/sealing.ts'
-import { recordUnmatched } from '../delivery/unmatched.ts'
+import { partitionToScan, recordUnmatched } from '../delivery/unmatched.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { purgeQueue } from '../lifecycle/queues.ts'
 import { removeInFlight } from '../lifecycle/single-messages.ts'
 import { suspendBindings } from '../lifecycle/suspended-bindings.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { identityOf } from '../queries/streams/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { addStreamGroup, type State, type Stream } from '../state/state.ts'
+import { addStreamGroup, type State, type Stream, type StreamGroup } from '../state/state.ts'
 import { configureQueue } from './queues.ts'
 import { invalid, limitExceeded, onQueue, precondition } from './result.ts'
 import { onStream } from './streams/streams.ts'
@@ -54,7 +55,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   }
   cursor.match = patterns
   sealStoredBatches(context, stream)
-  recordUnmatched(context, group)
+  checkTopics(context, group)
   return undefined
 })
 
@@ -78,10 +79,16 @@ export const seekGroup = onQueue((context, queue, _session, fields) => {
   removeInFlight(context, queue)
   purgeQueue(state, queue)
   moveCursor(state, group, offsets)
-  recordUnmatched(context, group)
+  checkTopics(context, group)
   context.markDispatched(group)
   return { result }
 })
+
+/** Starts to check the topics of the group's unread messages, after its cursor or its `match` has been set. */
+function checkTopics(context: ApplyContext, group: StreamGroup): void {
+  recordUnmatched(context, group)
+  if (partitionToScan(context.state, group) !== undefined) context.markBackfillDue(group)
+}
 
 function matchProblem(match: Value): string | undefined {
   const most = limits.patternsPerGroupMax

@@ -144,11 +144,11 @@ export function missedIn(group: StreamGroup, number: number): number {
 
 /**
  * Counts the messages that a stream group misses if it skips the offsets from `first` up to but not including `end`.
- * Known transaction markers and aborted, deleted or filtered-out messages do not count.
+ * Known transaction markers and aborted, deleted, removed or filtered-out messages do not count.
  */
 export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
   const partition = stream.partitions[number]!
-  return partition.messagesBetween(first, end) - cursor.unmatched.count(number, first, end, partition.erased)
+  return partition.messagesBetween(first, end) - cursor.countSkipped(number, first, end, partition.erased)
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {

@@ -1,6 +1,6 @@
 /**
- * Node commands: requests of the nodes themselves to the machine, about sessions and time. They travel in frames of
- * kind `node` (wire/frames/control.ts has the layout). These frames have no sequence, so each command must be
+ * Node commands: requests of the nodes themselves to the machine, about sessions, time and stream groups. They
+ * travel in frames of kind `node` (wire/frames/control.ts has the layout). These frames have no sequence, so each command must be
  * idempotent.
  *
  * The commands of clients are `ControlCommand` in wire/frames/control.ts.
@@ -68,6 +68,20 @@ export type NodeCommand =
    * postpones their timeouts. Since machine version 5.
    */
   | { readonly type: 'membersHeard'; readonly members: readonly number[] }
+  /**
+   * The leader has checked the topics of a partition's sealed messages, from the offset `first` up to `end`, against
+   * the `match` that a stream group had at this `revision` of its cursor. `unmatched` lists the ranges of offsets that
+   * do not match, each as its first offset and its end. Since machine version 6.
+   */
+  | {
+      readonly type: 'topicsScanned'
+      readonly queue: number
+      readonly revision: number
+      readonly partition: number
+      readonly first: number
+      readonly end: number
+      readonly unmatched: readonly (readonly [first: number, end: number])[]
+    }
   /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
 

@@ -4,6 +4,7 @@
  */
 import { limits } from '../../../wire/limits.ts'
 import type { UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
+import { missedIn } from '../delivery/groups.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, StreamGroup } from '../state/state.ts'
 
@@ -32,7 +33,12 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.walked += stream.partitions.length + state.groups.size
-  for (const [number, { first }] of stream.partitions.entries()) cursor.removed.take(number, 0, first)
+  // Messages that retention has removed need no mark any more, once the cursor has counted the missed ones among them.
+  for (const [number, { first }] of stream.partitions.entries()) {
+    if (cursor.countRemoved(number, 0, first, undefined) === 0) continue
+    cursor.missed += missedIn(group, number)
+    cursor.moveTo(number, first)
+  }
   if (stream.delayed === 0) cursor.removedDelayed.clear()
   const rejection = limitRejection(state, group, handles.length)
   if (rejection !== undefined) return rejection

@@ -2,6 +2,7 @@
 import type { GroupStats } from '../../../wire/model/stream.ts'
 import { backfillSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
 import { backfillSizeForMoves } from '../delivery/redrive.ts'
+import { firstUnchecked, partitionToScan } from '../delivery/unmatched.ts'
 import type { Backfill } from '../entry/backfill-frame.ts'
 import type { Queue, State, StreamGroup } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams/streams.ts'
@@ -16,15 +17,18 @@ export function readyIn({ backlog, group }: Queue): number {
 
 /**
  * Counts the messages of each partition that the stream group has not read yet, or would have to read if its cursor
- * were at `offsets`. The count is an upper bound if the group filters topics by `match`, since the state does not know
- * the topics of all messages.
+ * were at `offsets`. The count is an upper bound if the group filters topics by `match`, until the topics of all unread
+ * messages have been checked (delivery/unmatched.ts).
  */
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
-    const unmatched =
-      offsets === cursor.offsets ? cursor.unmatched.count(number, offset, partition.next, partition.deleted) : 0
-    return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset) - unmatched)
+    const { next, deleted } = partition
+    const skipped =
+      offsets === cursor.offsets
+        ? cursor.countSkipped(number, offset, next, deleted)
+        : cursor.countRemoved(number, offset, next, deleted)
+    return Math.max(0, partition.countFrom(offset) - skipped)
   })
 }
 
@@ -97,4 +101,16 @@ export function planBackfill(state: State, group: StreamGroup): BackfillPlan | u
   const source = stream.partitions[partition]!
   const range = sealedRange(source, { partition, offset: Math.max(from, source.first), end: source.stable })
   return { queue: queue.id, revision, from, match, room, ...range }
+}
+
+/** Describes the sealed messages whose topics the leader should next check against a stream group's `match`. */
+export type ScanPlan = Omit<BackfillPlan, 'from' | 'room'>
+
+export function planScan(state: State, group: StreamGroup): ScanPlan | undefined {
+  const partition = partitionToScan(state, group)
+  if (partition === undefined) return undefined
+  const { queue, stream, cursor } = group
+  const source = stream.partitions[partition]!
+  const range = sealedRange(source, { partition, offset: firstUnchecked(group, partition), end: source.stable })
+  return { queue: queue.id, revision: cursor.revision, match: cursor.match, ...range }
 }

@@ -41,6 +41,11 @@ export class PartitionView {
     return { first: (compacted ?? this.#partition).first, stable, next, endsWithDeletion }
   }
 
+  /** The offset of a compacted partition's newest current value. Undefined if it has none, or is not compacted. */
+  get newestValueOffset(): number | undefined {
+    return this.#partition.compacted?.newestValue?.offset
+  }
+
   /**
    * Returns a timestamp that no message of the partition exceeds. For a compacted partition it scans, and yields after
    * each time slice.

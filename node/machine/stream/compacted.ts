@@ -125,6 +125,11 @@ export class CompactedMessages {
     return this.#tombstones.first
   }
 
+  /** The row of the most recently written value that is still current. It takes a search through all newer rows. */
+  get newestValue(): CompactedRow | undefined {
+    return this.values === 0 ? undefined : this.rows.findLast((row) => this.get(row.key) === row)
+  }
+
   /** Returns the row with the key's current value, or undefined if the key has no value. */
   get(key: string): CompactedRow | undefined {
     const row = this.#byKey.get(key)

@@ -2,6 +2,7 @@
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
 import type { DelayedRange } from './delayed-ranges.ts'
+import { isInSpans, type OffsetSet } from './spans.ts'
 import { UnmatchedOffsets } from './unmatched.ts'
 
 export class Cursor {
@@ -40,6 +41,22 @@ export class Cursor {
     this.offsets[partition] = offset
     this.removed.take(partition, 0, offset)
     this.unmatched.forgetBelow(partition, offset)
+  }
+
+  /**
+   * Counts the messages from the offset `first` on and below `end` that the group is known to skip, because they were
+   * removed from it or do not match. Those in `deleted` do not count, since the stream's own counts leave them out.
+   */
+  countSkipped(partition: number, first: number, end: number, deleted: OffsetSet | undefined): number {
+    return this.countRemoved(partition, first, end, deleted) + this.unmatched.count(partition, first, end, deleted)
+  }
+
+  /** Like `countSkipped`, but counts only the messages that were removed from the group. */
+  countRemoved(partition: number, first: number, end: number, deleted: OffsetSet | undefined): number {
+    const { removed } = this
+    if (end <= first) return 0
+    if (deleted === undefined) return removed.countFrom(partition, first) - removed.countFrom(partition, end)
+    return removed.between(partition, first, end).filter((offset) => !isInSpans(deleted.spans, offset)).length
   }
 
   /**

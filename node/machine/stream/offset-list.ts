@@ -52,6 +52,11 @@ export class OffsetList<Row extends OffsetRow> {
     return row && this.from(row.offset).next().value
   }
 
+  /** Returns the newest row for which `holds` is true. The search is linear. */
+  findLast(holds: (row: Row) => boolean): Row | undefined {
+    return this.#rows.findLast((row) => row.removal > this.#removals && holds(row))
+  }
+
   /** Iterates over the rows at or after `offset`. Changes to the list after this call do not affect the iterator. */
   from(offset: number): Iterator<Row, undefined> & Iterable<Row> {
     const [rows, end, removals] = [this.#rows, this.#rows.length, this.#removals]

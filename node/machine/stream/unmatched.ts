@@ -6,7 +6,7 @@ import { OffsetSet, spanAfter, spanAround } from './spans.ts'
 
 interface UnmatchedPartition {
   readonly offsets: OffsetSet
-  /** The topics of the messages below this offset have been checked, or cannot be checked any more. */
+  /** The topics of the messages below this offset have been checked. */
   checkedEnd: number
 }
 

@@ -9,7 +9,7 @@ import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
 import { consumerGroupStats } from '../queries/consumer-groups.ts'
 import { planCopies } from '../queries/dead-letter-copies.ts'
-import { groupStatsOf, planBackfill } from '../queries/groups.ts'
+import { groupStatsOf, planBackfill, planScan } from '../queries/groups.ts'
 import { PartitionView } from '../queries/partitions.ts'
 import { unreadViewOf } from '../queries/queued-messages.ts'
 import { extraCopyBytes } from '../queries/streams/copies.ts'
@@ -102,6 +102,11 @@ export class StreamGroupsView extends View {
   readonly planBackfill = this.query((state, id: number) => {
     const group = state.groups.get(id)
     return group && planBackfill(state, group)
+  })
+  /** Plans the next check of sealed messages against the group's `match`. Undefined if it needs none now. */
+  readonly planScan = this.query((state, id: number) => {
+    const group = state.groups.get(id)
+    return group && planScan(state, group)
   });
 
   /** All groups, in the order in which they were made. Groups may come and go while they are listed. */

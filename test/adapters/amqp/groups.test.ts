@@ -76,3 +76,21 @@ it("A consumer of a store begins at 'first' with the current values, since it wo
   await eventually(() => got.at(-1)?.includes('later'))
   expect(got).toEqual(['new', 'later'])
 })
+
+it.each([
+  [['b'], ['1']],
+  [['a'], ['2']],
+  [['a', 'b'], []],
+])("A consumer of a store begins at 'last' with the newest current value, after deleting %j", async (keys, values) => {
+  const [channel, store] = [await openChannel(), (await sdk()).store(newName())]
+  await store.declare()
+  await Promise.all([store.set('a', '1'), store.set('b', '2')])
+  for (const key of keys) await store.delete(key)
+  await channel.prefetch(10)
+  const got: string[] = []
+  const options = { arguments: { 'x-stream-offset': 'last' } }
+  await channel.consume(store.name, (message) => got.push(`${message!.content}`), options)
+  await store.set('c', 'later')
+  await eventually(() => got.at(-1) === 'later')
+  expect(got).toEqual([...values, 'later'])
+})

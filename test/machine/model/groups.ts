@@ -124,11 +124,8 @@ export function unreadBy(group: ModelGroup): number {
 }
 
 /** The unread messages, whether or not they match. */
-export function unreadIn(group: ModelGroup, where: 'stream' | 'tail' = 'stream'): LoggedMessage[] {
-  const unread = nextOffsetsOf(group).flatMap((offset, number) => {
-    const { messages, sealed } = group.stream.partitions[number]!
-    return messages.slice(where === 'tail' ? Math.max(offset, sealed) : offset)
-  })
+export function unreadIn(group: ModelGroup): LoggedMessage[] {
+  const unread = nextOffsetsOf(group).flatMap((offset, i) => group.stream.partitions[i]!.messages.slice(offset))
   return unread.filter((message) => !isRemoved(group, message))
 }
 
@@ -149,7 +146,23 @@ export function isInSegment(group: ModelGroup): boolean {
 }
 
 export function missedOf(group: ModelGroup): number {
-  return group.missed + sumOf(nextOffsetsOf(group)) - sumOf(group.offsets)
+  return group.missed + sumOf(nextOffsetsOf(group).map((offset, number) => missedBelow(group, number, offset)))
+}
+
+/** Counts the messages between the cursor and `end` that were not removed from the group. */
+function missedBelow(group: ModelGroup, number: number, end: number): number {
+  const { messages } = group.stream.partitions[number]!
+  return messages.slice(group.offsets[number] ?? 0, end).filter((each) => !isRemoved(group, each)).length
+}
+
+/** Moves the cursor past the removed messages that retention has taken, so that they need no mark any more. */
+export function passTrimmedMarks(group: ModelGroup): void {
+  for (const [number, offset] of nextOffsetsOf(group).entries()) {
+    const missed = missedBelow(group, number, offset)
+    if (missed === offset - (group.offsets[number] ?? 0)) continue
+    group.missed += missed
+    moveTo(group, number, offset)
+  }
 }
 
 export function lagOf(model: ModelState, group: ModelGroup): number {
@@ -230,9 +243,12 @@ export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFra
   const end = group.stream.partitions[partition]?.messages.length ?? 0
   if (next <= from || next > end || missed + bodies.length > next - from) return
   const removed = group.stream.partitions[partition]!.messages.slice(0, next).map((each) => isRemoved(group, each))
-  moveTo(group, partition, next)
   const { first } = group.stream.partitions[partition]!
-  group.missed += Math.max(missed, Math.min(first, next) - from)
+  group.missed += missedBelow(group, partition, Math.max(from + missed, Math.min(first, next)))
+  moveTo(group, partition, next)
+  for (const each of model.machineVersion < 6 || isInSegment(group) ? [] : model.consumers) {
+    if (each.queue === group.queue && each.timedOutMs !== undefined && !each.served) each.waitUntilMs = model.timeMs
+  }
   group.backfilledMs = model.timeMs
   group.turn = (partition + 1) % group.stream.partitions.length
   if (fed === undefined) return
@@ -277,7 +293,7 @@ function refill(model: ModelState, group: ModelGroup, most = Infinity): void {
     let offset = nextOffsetsOf(group)[number]!
     group.turn = (number + 1) % partitions.length
     if (offset < sealed || offset === messages.length) continue
-    group.missed += offset - (group.offsets[number] ?? 0)
+    group.missed += missedBelow(group, number, offset)
     while (offset < messages.length && room() > 0) {
       let [start, end] = [offset, offset + 1]
       while (start > 0 && isInBatch(messages, start)) start--

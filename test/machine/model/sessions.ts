@@ -38,6 +38,11 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       if (boot !== undefined && model.machineVersion >= 5) boot.lost = false
       return
     }
+    // The model adopts the machine's count of unmatched messages after each entry.
+    case 'topicsScanned':
+      if (model.machineVersion >= 6 && model.queues.some(({ id, group }) => id === command.queue && group))
+        model.fedGroups.add(command.queue)
+      return
     case 'membersHeard':
       return hear(model, command.members)
     case 'nodeLost': {

@@ -1,6 +1,7 @@
 /** Commands on single messages in the reference model. In its small states a handle always finds its message. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
+import { passTrimmedMarks } from './groups.ts'
 import { queueNameProblem } from './names.ts'
 import { type CommandResult, foreign } from './queues.ts'
 import { mayHaveLettersOf } from './rights.ts'
@@ -37,6 +38,8 @@ export function applyToMessages(
   if (session.user !== '' && !isFree && !named.every(isOwn)) return { code: 'Forbidden', message: ANY_TEXT }
   const result = { count: 0, full: 0, orphaned: 0 }
   if (command.type === 'removeMessages' && (session.user === '' || isFree)) {
+    const hasUnread = model.machineVersion >= 6 && command.messages.some(({ unread }) => unread !== undefined)
+    if (hasUnread && queue.group !== undefined) passTrimmedMarks(queue.group)
     result.count = command.messages.filter(({ unread }) => removeUnread(model, queue, unread)).length
   }
   for (const message of named) {

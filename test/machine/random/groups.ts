@@ -1,7 +1,7 @@
 /** Groups in random logs: the commands about them, and the feed frames of leaders. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
-import { envelopeOf, groupsOf, isMatch, needsFeed, nextOffsetsOf, unreadBy } from '../model/groups.ts'
+import { envelopeOf, groupsOf, isInSegment, isMatch, needsFeed, nextOffsetsOf, unreadBy } from '../model/groups.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelGroup, ModelStream } from '../model/state.ts'
 import { isInBatch } from '../model/streams.ts'
@@ -126,4 +126,26 @@ function nextFeed(group: ModelGroup, random: Chooser): FeedFrame | undefined {
     feed: { ...feed, next },
     fed: { ...sender, ...envelopeOf(messages[start]!), messages: bodies },
   }
+}
+
+/** The leader's report on the topics of some sealed messages, of which the group may know a part. Some are stale or invalid. */
+export function drawScan(model: Model, random: Chooser) {
+  const filtered = groupsOf(model).filter(({ match }) => match.length > 0)
+  const group = random.pick(filtered.filter(isInSegment)) ?? random.pick(groupsOf(model))
+  if (group === undefined) return { queue: 5, revision: 0, partition: 0, first: 0, end: 1, unmatched: [] }
+  const partition = random.below(group.stream.partitions.length)
+  const { messages, sealed } = group.stream.partitions[partition]!
+  const first = nextOffsetsOf(group)[partition]! + Number(random.chance(0.1))
+  const end = Math.max(first, sealed - (random.maybe(0.3, 1, 2) ?? 0))
+  const unmatched = messages
+    .slice(first, end)
+    .flatMap((message, i) => (isMatch(group, message) ? [] : [[first + i, first + i + 1] as const]))
+  const wrong = random.maybe(
+    0.2,
+    { revision: group.revision - 1, unmatched: [[first, end] as const] },
+    { partition: 7 },
+    { end: 2 ** 30, unmatched: [[first, end] as const] },
+    { unmatched: [[first, end + 1] as const] },
+  )
+  return { queue: group.queue.id, revision: group.revision, partition, first, end, unmatched, ...wrong }
 }

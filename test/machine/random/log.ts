@@ -18,7 +18,7 @@ import { drawCommand } from './commands.ts'
 import { drawHeard } from './consumer-groups.ts'
 import { Chooser, consumerOf, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
 import { drawExchangeDestination } from './exchanges.ts'
-import { feedFrame } from './groups.ts'
+import { drawScan, feedFrame } from './groups.ts'
 import { latestBoot } from './opening.ts'
 import { redeliveryFrame } from './redelivery.ts'
 import { fireFrame } from './schedules.ts'
@@ -262,6 +262,7 @@ export const nodeRows: NodeRows = {
   nodeLost: (model, random) => bootOf(model, random),
   advertise: (model, random) => ({ protocol: 'kafka', address: random.oneOf('', 'h:1'), ...bootOf(model, random) }),
   membersHeard: (model, random) => ({ members: drawHeard(model, random) }),
+  topicsScanned: drawScan,
   advance: () => ({}),
 }
 

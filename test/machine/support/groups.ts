@@ -25,7 +25,7 @@ export function compareBackfillsDue(model: ModelState, effects: readonly Effect[
   for (const group of groupsOf(model)) {
     const isDue = needsFeed(model, group)
     const waits = isDue && isStarved(model, group)
-    if (isDue) allowed.push(group.queue.id)
+    if (isDue || (group.match.length > 0 && isInSegment(group))) allowed.push(group.queue.id)
     if (waits && !group.waitsForFeed) required.push(group.queue.id)
     group.waitsForFeed = waits
   }
@@ -33,14 +33,14 @@ export function compareBackfillsDue(model: ModelState, effects: readonly Effect[
   expectEqual({ notWoken: required.filter((id) => !woken.includes(id)) }, { notWoken: [] })
 }
 
-/** Adopts the machine's count of unmatched messages. It must include those in the tails, and no matching one. */
+/** Adopts the machine's count of unmatched messages. It must be exact unless the leader has segments to scan. */
 export function followUnmatched(machine: Machine, model: ModelState): void {
   for (const group of groupsOf(model).filter(({ hasFiltered }) => hasFiltered)) {
-    const unmatchedIn = (where: 'stream' | 'tail') =>
-      unreadIn(group, where).filter((each) => !isMatch(group, each)).length
+    const unmatched = unreadIn(group).filter((each) => !isMatch(group, each)).length
+    const awaitsScan = machine.streamGroups.planScan(group.queue.id) !== undefined
     group.unmatched = unreadIn(group).length - unreadOf(machine.queues.stats(group.queue.name)!)
-    const isComplete = !group.isChecked || group.removed !== undefined || group.unmatched >= unmatchedIn('tail')
-    expectEqual({ isComplete, isSound: group.unmatched <= unmatchedIn('stream') }, { isComplete: true, isSound: true })
+    const isComplete = !group.isChecked || (awaitsScan && isInSegment(group)) || group.unmatched === unmatched
+    expectEqual({ isComplete, isSound: group.unmatched <= unmatched }, { isComplete: true, isSound: true })
   }
 }
 

@@ -1,14 +1,9 @@
 /** The AMQP methods that declare, bind, purge and delete queues. A queue of the type `stream` is a stream. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import {
-  amqpDefaultsOf,
-  Protocol,
-  RETENTION_LIMITS,
-  SHARING_VERSION,
-} from '../../../../wire/model/protocol-defaults.ts'
+import { amqpDefaultsOf, Protocol, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
+import { RETENTION_LIMITS, STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'

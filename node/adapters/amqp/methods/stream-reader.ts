@@ -4,6 +4,7 @@ import type { CursorPage } from '../../../../wire/frames/partition-page.ts'
 import { allDeadLetterRecords } from '../../../../wire/message/dead-letter-history.ts'
 import {
   endsOf,
+  keepsLatestOnly,
   type OffsetRange,
   OLDEST_OFFSET,
   type StreamCounts,
@@ -48,7 +49,7 @@ export class StreamReader {
   /** The next offset of each partition. */
   #offsets: readonly number[] = []
   /**
-   * In a store or a compacted stream that is read from its start: the offset of each partition below which only the
+   * In a store or a compacted stream that is read from `first` or `last`: the offset of each partition below which only the
    * current values are delivered. AMQP has no keys or tombstones, so a consumer could not tell which values are stale.
    */
   #snapshotAt: readonly number[] = []
@@ -84,8 +85,12 @@ export class StreamReader {
     )
     this.#identity = info.identity
     this.#offsets = this.#offsetsOf(start, info)
-    const isCompacted = info.maxBytes !== undefined || info.isCompacted === true
-    if (start === 'first' && isCompacted) this.#snapshotAt = info.partitions.map((each) => endsOf(each).stable)
+    if (keepsLatestOnly(info) && (start === 'first' || start === 'last')) {
+      this.#snapshotAt = info.partitions.map((each) => endsOf(each).stable)
+      // The newest record may be a tombstone, so `last` is the newest value that is still current.
+      if (start === 'last')
+        this.#offsets = this.#snapshotAt.map((end, i) => Math.min(end, this.#newestValueIn(i) ?? end))
+    }
     for (;;) {
       const page = await this.#page(0)
       if (page.gap === undefined) return this.#take(page)
@@ -117,6 +122,10 @@ export class StreamReader {
     if (partitions.length === 1) return [start.offset]
     const why = `it has ${partitions.length} partitions, each with its own offsets`
     throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
+  }
+
+  #newestValueIn(partition: number): number | undefined {
+    return this.#view.partition(this.name, partition)?.newestValueOffset
   }
 
   #page(waitMs: number): Promise<CursorPage> {

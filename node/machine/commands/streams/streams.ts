@@ -2,9 +2,14 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
-import { type ProtocolDefaults, RETENTION_LIMITS, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
+import { type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { type AmqpDeclaration, queueSettingProblem } from '../../../../wire/model/queue-settings.ts'
-import { notAStoreText, type RetentionLimits, retentionProblem } from '../../../../wire/model/stream.ts'
+import {
+  notAStoreText,
+  RETENTION_LIMITS,
+  type RetentionLimits,
+  retentionProblem,
+} from '../../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../../delivery/dedup.ts'
 import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
@@ -239,7 +244,10 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   const hasPending =
     state.streamDeadLetters.of(stream.id) !== undefined ||
     stream.partitions.some(({ compacted }) => compacted?.oldestPending !== undefined)
-  if (ifEmpty === true && (hasPending || stream.delayed > 0 || stream.partitions.some(hasRecords))) {
+  if (
+    ifEmpty === true &&
+    (hasPending || stream.delayed > 0 || stream.partitions.some((each) => hasRecords(state, each)))
+  ) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
@@ -339,7 +347,13 @@ function retentionOf(limits: RetentionLimits): Retention {
   return { ageMs: limits.ageMs ?? none, bytes: limits.bytes ?? none, count: limits.count ?? none }
 }
 
-/** Whether the partition stores a record. Transaction markers and the records of open or aborted transactions count. */
-function hasRecords({ compacted, first, next, deleted }: Partition): boolean {
-  return (compacted?.values ?? next - first - (deleted?.count ?? 0)) > 0
+/**
+ * Whether the partition has a message that can be read, or one of an open Kafka transaction. Before machine version 6,
+ * transaction markers and aborted messages count too.
+ */
+function hasRecords({ rules }: State, partition: Partition): boolean {
+  const { compacted, first, stable, next, deleted } = partition
+  if (compacted !== undefined) return compacted.values > 0
+  if (rules.countsConfirmedMessages) return stable < next || partition.lengthFrom(first) > 0
+  return next - first > (deleted?.count ?? 0)
 }

@@ -188,6 +188,18 @@ describe('a transaction', () => {
     expect(codeOf(client.control({ type: 'deleteStream', stream: 's', ifEmpty: true }))).toBe('Precondition')
   })
 
+  it.each([
+    ['open', undefined, 'Precondition'],
+    ['committed', true, 'Precondition'],
+    ['aborted', false, 'ok'],
+  ])('counts as the content of its stream unless it is aborted: %s', (_, isCommitted, code) => {
+    const { client, transactional } = producerScene()
+    const { send, end } = transactional()
+    send(['k'])
+    if (isCommitted !== undefined) end(isCommitted)
+    expect(codeOf(client.control({ type: 'deleteStream', stream: 's', ifEmpty: true }))).toBe(code)
+  })
+
   it('leaves no marker before messages that fill the retention exactly', () => {
     const { transactional, send, offsets } = producerScene({ retention: { bytes: 4 } })
     const producer = transactional()
