@@ -98,6 +98,11 @@ const firstVersions = {
   keepsNoRefusedDedupCopy: 5,
   /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
   suspendsDeadLetterQueueExpiry: 5,
+  /**
+   * A poll of a queue renews its `expiresMs` for slightly longer, so that the next empty polls need no log entries
+   * (lifecycle/queue-expiry.ts).
+   */
+  pollsRenewAhead: 6,
   /** When the commands of an entry exhaust their work budget, later ones are not applied and must be sent again. */
   boundsCommandWork: 5,
   /**
@@ -130,6 +135,11 @@ const firstVersions = {
    * `protocol`. A new binding may replace those that differ from it only in their arguments.
    */
   hasExchangeOptions: 5,
+  /**
+   * The search for the bindings that a new one replaces is charged for the bindings that it visits. Previously it was
+   * charged for all bindings of the target.
+   */
+  indexesReplacedBindings: 6,
   /**
    * The binding of an SNS subscription is suspended while its queue does not exist, and resumes when the queue is
    * created.
@@ -247,6 +257,8 @@ const firstVersions = {
    * is in flight, unless the queue has `perKey` or `singleActive`.
    */
   receivesIgnoreKeyOrder: 6,
+  /** A moved message remembers the queue in which it began, since its SQS `MessageId` may depend on that queue. */
+  remembersFirstQueue: 6,
   /** An SQS receive with `batchesKeys` may get a message again while later ones of its key are in flight. */
   retriesWithinBatches: 6,
   /**
