@@ -85,7 +85,12 @@ export interface SessionView {
     stream: string,
     number: number,
   ):
-    | { readonly streamId: number; readonly offsets: PartitionOffsets; readonly newestValueOffset: number | undefined }
+    | {
+        readonly streamId: number
+        readonly offsets: PartitionOffsets
+        readonly newestValueOffset: number | undefined
+        readonly acceptsStoredBatches: boolean
+      }
     | undefined
   /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
   watchStream(stream: string, onChange: () => void): () => void

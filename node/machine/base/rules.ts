@@ -175,6 +175,7 @@ const firstVersions = {
    * A partition records the offsets of Kafka's transaction markers and aborted messages, and lag and lengths count only
    * confirmed messages. The purge of a stream group, and a Redis group that starts at the end of its stream, do not
    * skip the messages of an open transaction. Markers and aborted messages do not prevent a deletion with `ifEmpty`.
+   * The last id that Redis reports is that of a readable message.
    */
   countsConfirmedMessages: 6,
   /**
@@ -184,7 +185,8 @@ const firstVersions = {
   sharesKeyNames: 6,
   /**
    * A Redis list may be pushed and popped at both ends. The TTL and the length limit of its queue remove the messages
-   * that arrived first, wherever they are in the list.
+   * that arrived first, wherever they are in the list. An LREM may follow any other change of its list in one
+   * transaction.
    */
   usesBothListEnds: 6,
   /** Redis's lists and streams may have a TTL. */
@@ -194,7 +196,10 @@ const firstVersions = {
    * its writes fail.
    */
   hasStrictTransactions: 6,
-  /** The elements that a Redis transaction removes from a list make room for those that it adds. */
+  /**
+   * The elements that a Redis transaction removes from a list make room for those that it adds. A pop or move counts
+   * with the sizes of the elements that it takes.
+   */
   countsNetListGrowth: 6,
   /** A blocked Redis pop is recorded in the replicated state, and its lists count as in use while it waits. */
   recordsBlockedPops: 6,
@@ -214,7 +219,8 @@ const firstVersions = {
   mergesDefaults: 6,
   /**
    * A request to add partitions to a stream, or to compact it, is rejected while the stream has consumers or Redis
-   * clients that could not use it after the change.
+   * clients that could not use it after the change. A stream that has no Redis ids left refuses the messages of other
+   * protocols.
    */
   refusesLockOuts: 6,
   /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
