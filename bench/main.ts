@@ -11,7 +11,9 @@ import { MeshmqBroker } from './brokers/meshmq.ts'
 import { readBuild } from './build.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
-import { type BenchOptions, parseBenchOptions, type WorkloadName } from './options.ts'
+import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
+import { measureInRounds } from './protocols/rounds.ts'
+import { redisWorkload } from './redis/workload.ts'
 import { sqsWorkload } from './sqs/workload.ts'
 import { formatRows } from './stats/figures.ts'
 import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './stats/system.ts'
@@ -32,7 +34,9 @@ const defaultDirectory = fileURLToPath(new URL('../data/bench', import.meta.url)
 
 type RowRun = (bench: Bench) => Promise<Row | Row[]>
 
-function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
+const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
+
+function rowsOf(workload: Exclude<WorkloadName, ProtocolName>, options: BenchOptions): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
   switch (workload) {
     case 'failover':
@@ -53,10 +57,6 @@ function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
       )
     case 'long-stream':
       return options.sizes.map((size) => (bench) => longStreamWorkload(bench, size))
-    case 'kafka':
-      return [kafkaWorkload]
-    case 'sqs':
-      return [sqsWorkload]
     case 'retries':
       return options.sizes.map((size) => (bench) => retriesWorkload(bench, size))
     case 'mixed-sizes':
@@ -78,19 +78,25 @@ function repeated({ name, run }: Workload): RowRun {
   }
 }
 
-async function runRow(options: BenchOptions, run: RowRun, stopped: AbortSignal): Promise<Row[]> {
+async function* runRow(options: BenchOptions, run: RowRun, stopped: AbortSignal): AsyncGenerator<Row> {
   const broker = await MeshmqBroker.start(options)
-  return [await runOn(new Bench(options, broker), run, stopped)].flat()
+  yield* [await runOn(new Bench(options, broker), run, stopped)].flat()
 }
 
-/** Runs one row. A failure is returned as a row with a problem, so that the other rows can continue. */
-async function tryRow(name: string, options: BenchOptions, run: RowRun, stopped: AbortSignal): Promise<Row[]> {
+/** Turns a failure into a row with a problem, so that the other rows can continue. */
+async function* tryRows(name: string, rows: () => AsyncIterable<Row>, stopped: AbortSignal): AsyncGenerator<Row> {
   try {
-    return await runRow(options, run, stopped)
+    yield* rows()
   } catch (error) {
     stopped.throwIfAborted()
-    return [{ name: `${name} failed`, runs: [], problems: [messageOf(error)] }]
+    yield { name: `${name} failed`, runs: [], problems: [messageOf(error)] }
   }
+}
+
+async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
+  if (isProtocol(name))
+    yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
+  else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)
 }
 
 function report({ name, runs, notes = [], problems }: Row): void {
@@ -107,10 +113,9 @@ async function measureMeshmq(options: BenchOptions, stopped: AbortSignal, rows: 
   for (const workload of options.workloads) {
     const own: Row[] = []
     try {
-      for (const run of rowsOf(workload, options)) {
-        const measured = await tryRow(workload, options, run, stopped)
-        measured.forEach(report)
-        own.push(...measured)
+      for await (const row of measureRows(workload, options, stopped)) {
+        report(row)
+        own.push(row)
       }
     } finally {
       process.stdout.write(formatRows(own.filter(({ runs }) => runs.length > 0)))
@@ -138,10 +143,14 @@ async function measure(options: BenchOptions): Promise<Row[]> {
   const stopping = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort(new Error('stopped')))
   const compares = options.amqp || options.redis || options.peers.length > 0
+  // Only a comparison starts a new cluster for each run, which `cold-publish` needs.
+  const compared = options.workloads.filter((name) => name === 'cold-publish' || (compares && isShared(name)))
+  const others = options.workloads.filter((name) => !compared.includes(name))
   const rows: Row[] = []
   const before = machineTime()
   try {
-    await (compares ? compareBrokers : measureMeshmq)(options, stopping.signal, rows)
+    if (compared.length > 0) await compareBrokers({ ...options, workloads: compared }, stopping.signal, rows)
+    await measureMeshmq({ ...options, workloads: others }, stopping.signal, rows)
   } finally {
     const warning = stolenTimeWarning(before, machineTime())
     if (warning !== undefined) process.stderr.write(`bench: ${warning}\n`)

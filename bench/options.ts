@@ -23,6 +23,9 @@ const aliases = {
   'long-stream': 'W17',
   kafka: 'W18',
   sqs: 'W19',
+  redis: 'W20',
+  publishers: 'W21',
+  'cold-publish': 'W22',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -40,6 +43,9 @@ const longWorkloads: readonly WorkloadName[] = [
   'long-stream',
   'kafka',
   'sqs',
+  'redis',
+  'publishers',
+  'cold-publish',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -55,11 +61,22 @@ export const sharedNames = [
   'publish-latency',
   'append',
   'replay',
+  'publishers',
+  'cold-publish',
 ] as const satisfies readonly WorkloadName[]
 export type SharedName = (typeof sharedNames)[number]
 
+/** The workloads that use another broker's protocol, each with its peers. Other builds are peers of all of them. */
+const protocolPeers = { kafka: ['kafka'], sqs: ['elasticmq'], redis: ['redis', 'redis-everysec'] } as const
+export type ProtocolName = keyof typeof protocolPeers
+const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
+
+export function isProtocol(name: WorkloadName): name is ProtocolName {
+  return name in protocolPeers
+}
+
 /** The workloads that --slices measures. */
-const slicedNames: readonly WorkloadName[] = ['request-reply', 'publish-latency']
+const slicedNames: readonly WorkloadName[] = ['request-reply', 'publish-latency', 'publishers']
 
 export const peerNames = ['nats', 'nats-sync', 'rabbitmq', 'redis', 'redis-everysec'] as const
 export type PeerName = (typeof peerNames)[number]
@@ -69,14 +86,17 @@ export function isPeer(name: string): name is PeerName {
 }
 
 /** What --peers accepts: a peer, the floor for bytes, or another built checkout of meshmq. */
-export type ContenderName = PeerName | 'floor' | `build:${string}`
-const contenderChoices = [...peerNames, 'floor', 'build:DIR']
+export type ContenderName = PeerName | 'kafka' | 'elasticmq' | 'floor' | `build:${string}`
+const contenderChoices = [...peerNames, 'kafka', 'elasticmq', 'floor', 'build:DIR']
 
 /** The workloads that the floor can run. */
 const floorNames: readonly WorkloadName[] = ['publish', 'publish-latency']
 
 /** True if the contender takes part in the workload. */
 export function canRun(contender: ContenderName, workload: WorkloadName): boolean {
+  if (isProtocol(workload))
+    return buildOf(contender) !== undefined || protocolPeers[workload].some((peer) => peer === contender)
+  if (contender === 'kafka' || contender === 'elasticmq') return false
   if (contender === 'floor') return floorNames.includes(workload)
   if (contender === 'rabbitmq' && (workload === 'append' || workload === 'replay')) return false
   return sharedNames.some((name) => name === workload)
@@ -110,6 +130,8 @@ export interface BenchOptions {
   readonly features: readonly FeatureName[]
   /** Brokers that run the same workloads, interleaved with meshmq. */
   readonly peers: readonly ContenderName[]
+  /** `kafka`, `sqs` and `redis`: only the loads whose names contain one of these texts run. Empty: all. */
+  readonly only: readonly string[]
   /** The built checkout whose nodes and SDK are measured. Undefined: this one. */
   readonly build?: string | undefined
   /** All brokers stay up, and each gets this many time slices in a run. Undefined: one runs after the other. */
@@ -124,7 +146,7 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
-  /** First of ten ports: two for each node of meshmq, up to ten for a peer. With `slices`, each peer has ten more. */
+  /** First of ten ports: three for each node of meshmq. Each peer that runs at the same time has ten more. */
   readonly port: number
   /** The node that publisher and consumer are connected to. */
   readonly on: 'leader' | 'follower'
@@ -183,13 +205,18 @@ Other brokers (${sharedNames.join(', ')}):
   --peers=floor     ${floorNames.join(', ')}: a minimal program that only replicates and syncs
   --peers=build:DIR the nodes and the SDK of another built checkout
   --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
-  --programs=DIR    the peers' executables, if they are not in the PATH; sqs: ElasticMQ's jars
+  --programs=DIR    the peers' executables, if they are not in the PATH
   --amqp            uses meshmq through amqplib, too
   --redis           uses meshmq through ioredis, like Redis
   --ack-every=100   with amqplib: messages per acknowledgement
 
+Other protocols (${protocolNames.join(', ')}):
+  --peers=kafka,elasticmq,redis,build:DIR   servers that take turns with meshmq
+  --programs=DIR    kafka: Kafka's jars; elasticmq: ElasticMQ's jars
+  --only=INCR,lz4   runs only the loads whose names contain one of these texts
+
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); sqs: of a round
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)
@@ -198,7 +225,7 @@ Single workloads:
   --minutes=60      under-load (each row), soak, retries: duration
   --like=${loadPaths.join(',')}   under-load, memory: without a consumer, and with one
   --large=1048576,16777216   mixed-sizes: body sizes of the other client
-  --partitions=1,12 kafka: partitions of the topic. --messages sets the records of a run, and --programs names Kafka's jars
+  --partitions=1,12 kafka: partitions of the topic
   --idle=60         memory: idle seconds before and after the load
   --kill-every=300  soak: seconds between kills
   --samples=FILE    prints the report of an earlier soak, which may have been interrupted`
@@ -215,6 +242,7 @@ const definitions = {
   prefetch: { type: 'string', default: '2000' },
   with: { type: 'string', default: 'plain' },
   peers: { type: 'string', default: '' },
+  only: { type: 'string', default: '' },
   slices: { type: 'string' },
   turns: { type: 'string' },
   programs: { type: 'string' },
@@ -259,7 +287,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   const known: readonly WorkloadName[] = slices !== undefined ? slicedNames : compares ? sharedNames : workloadNames
   const defaults = compares ? known : defaultWorkloads
   const workloads = positionals.length === 0 ? defaults : positionals.flatMap(split).map(workloadName)
-  const unknown = workloads.find((name) => !known.includes(name))
+  const unknown = workloads.find((name) => !known.includes(name) && !isProtocol(name))
   if (unknown !== undefined) {
     const problem = slices === undefined ? 'is for the SDK of meshmq' : 'does not run in time slices'
     throw new Error(`${unknown} ${problem}: choose from ${known.join(', ')}`)
@@ -287,6 +315,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
+    only: split(values.only),
     build: values.build,
     slices,
     programs: values.programs,

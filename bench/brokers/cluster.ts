@@ -6,30 +6,26 @@ import path from 'node:path'
 import type { NodeStatus } from '../../node/admin/index.ts'
 import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
 import { readBuild } from '../build.ts'
-import type { BenchOptions } from '../options.ts'
+import type { BenchOptions, ProtocolName } from '../options.ts'
 import { sleep } from '../stats/figures.ts'
 
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 20_000
 const RESPONSE_TIMEOUT_MS = 10_000
-/** After the ports of Kafka's brokers, since one command may run both workloads. */
-const SQS_PORTS_AT = 20
 
 /** The options that a cluster and its client processes need. */
-export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> &
-  Partial<Pick<BenchOptions, 'workloads' | 'redis'>>
+export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> & {
+  /** The nodes also listen for this protocol. Older builds lack the flags, so there is none by default. */
+  readonly protocol?: ProtocolName
+}
 
 export class BenchCluster {
   /** WebSocket URL of each node. */
   readonly urls: readonly string[]
   /** Where each node listens for AMQP. */
   readonly amqpUrls: readonly string[]
-  /** The same for Kafka's clients. Empty unless the workload `kafka` runs, since older builds lack the flag. */
-  readonly kafkaServers: readonly string[]
-  /** Likewise for SQS's clients and the workload `sqs`. */
-  readonly sqsServers: readonly string[]
-  /** Likewise with `--redis`, which has no workload `kafka`, and takes its ports. */
-  readonly redisUrls: readonly string[]
+  /** The host and port at which each node listens for the `protocol` of the options. Empty without one. */
+  readonly protocolServers: readonly string[]
   readonly directory: string
   readonly #options: ClusterOptions
   readonly #processes: (ChildProcess | undefined)[] = []
@@ -40,11 +36,7 @@ export class BenchCluster {
    */
   static async start(options: ClusterOptions, nodes = 3): Promise<BenchCluster> {
     const cluster = new BenchCluster(options, nodes)
-    await refuseUsedPorts({
-      port: options.port,
-      nodes: 2 * nodes + cluster.kafkaServers.length + cluster.redisUrls.length,
-    })
-    await refuseUsedPorts({ port: options.port + SQS_PORTS_AT, nodes: cluster.sqsServers.length })
+    await refuseUsedPorts({ port: options.port, nodes: 2 * nodes + cluster.protocolServers.length })
     rmSync(cluster.directory, { recursive: true, force: true })
     mkdirSync(cluster.directory, { recursive: true })
     for (let i = 0; i < nodes; i++) cluster.startNode(i)
@@ -62,11 +54,8 @@ export class BenchCluster {
     this.directory = path.join(options.directory, 'cluster')
     this.urls = Array.from({ length: nodes }, (_, i) => `ws://127.0.0.1:${options.port + i}`)
     this.amqpUrls = this.urls.map((_, i) => `amqp://127.0.0.1:${options.port + nodes + i}`)
-    const hasKafka = options.workloads?.includes('kafka') === true
-    this.kafkaServers = hasKafka ? this.urls.map((_, i) => `127.0.0.1:${options.port + 2 * nodes + i}`) : []
-    const hasSqs = options.workloads?.includes('sqs') === true
-    this.sqsServers = hasSqs ? this.urls.map((_, i) => `127.0.0.1:${options.port + SQS_PORTS_AT + i}`) : []
-    this.redisUrls = options.redis ? this.urls.map((_, i) => `redis://127.0.0.1:${options.port + 2 * nodes + i}`) : []
+    this.protocolServers =
+      options.protocol === undefined ? [] : this.urls.map((_, i) => `127.0.0.1:${options.port + 2 * nodes + i}`)
   }
 
   /** The process ids of the running nodes. */
@@ -99,9 +88,7 @@ export class BenchCluster {
         '--cluster',
         members,
         ...amqp,
-        ...(this.kafkaServers.length > 0 ? ['--kafka', this.kafkaServers[i]!] : []),
-        ...(this.sqsServers.length > 0 ? ['--sqs', this.sqsServers[i]!] : []),
-        ...(this.redisUrls.length > 0 ? ['--redis', new URL(this.redisUrls[i]!).host] : []),
+        ...(this.#options.protocol === undefined ? [] : [`--${this.#options.protocol}`, this.protocolServers[i]!]),
         '--log-level',
         'warn',
       ],

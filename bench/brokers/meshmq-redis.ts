@@ -7,8 +7,8 @@ import { CONFIRMS } from './meshmq.ts'
 import { RedisProtocolBroker } from './redis-protocol.ts'
 
 export async function startMeshmqRedis(options: BenchOptions): Promise<Broker> {
-  const cluster = await BenchCluster.start(options)
-  const url = cluster.redisUrls[cluster.urls.indexOf(await cluster.clientUrl())]!
+  const cluster = await BenchCluster.start({ ...options, protocol: 'redis' })
+  const url = `redis://${cluster.protocolServers[cluster.urls.indexOf(await cluster.clientUrl())]}`
   return new MeshmqRedisBroker(readBuild(options.build).version, cluster, url)
 }
 
@@ -22,7 +22,7 @@ class MeshmqRedisBroker extends RedisProtocolBroker {
   constructor(version: string, cluster: BenchCluster, url: string) {
     super(url)
     this.version = version
-    this.urls = cluster.redisUrls
+    this.urls = cluster.protocolServers.map((server) => `redis://${server}`)
     this.directory = cluster.directory
     this.#cluster = cluster
   }

@@ -11,6 +11,11 @@ import { startRedis } from './redis.ts'
 /** The ports reserved for a peer. RabbitMQ needs the most. */
 export const PORTS = 10
 
+/** The options of the broker with this number, among several that run at the same time. */
+export function optionsApart(options: BenchOptions, number: number): BenchOptions {
+  return { ...options, port: options.port + PORTS * number, directory: path.join(options.directory, `${number}`) }
+}
+
 interface Peer {
   readonly program: string
   start(options: BenchOptions, program: string): Promise<Broker>

@@ -1,11 +1,10 @@
 /** `--peers`: runs the same workloads on meshmq and on other brokers, interleaved. */
-import path from 'node:path'
 import type { Broker } from '../brokers/broker.ts'
 import { startFloor } from '../brokers/floor.ts'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { startMeshmqAmqp } from '../brokers/meshmq-amqp.ts'
 import { startMeshmqRedis } from '../brokers/meshmq-redis.ts'
-import { findPeer, PORTS } from '../brokers/programs.ts'
+import { findPeer, optionsApart } from '../brokers/programs.ts'
 import { readBuild } from '../build.ts'
 import { type BenchOptions, buildOf, type ContenderName, canRun, isPeer, type WorkloadName } from '../options.ts'
 import { isShared, sharedWorkloads } from '../workloads/shared.ts'
@@ -21,13 +20,9 @@ import { type Comparison, formatComparison } from './table.ts'
 export async function compareBrokers(options: BenchOptions, stopped: AbortSignal, rows: Row[]): Promise<void> {
   const contenders = [ownContender(options, stopped)]
   const missing: string[] = []
-  for (const name of options.peers) {
-    const apart = {
-      port: options.port + PORTS * contenders.length,
-      directory: path.join(options.directory, `${contenders.length}`),
-    }
-    const build = buildOf(name)
-    const own = { ...options, ...(options.slices !== undefined && apart), ...(build !== undefined && { build }) }
+  for (const name of options.peers.filter((peer) => options.workloads.some((it) => canRun(peer, it)))) {
+    const placed = options.slices === undefined ? options : optionsApart(options, contenders.length)
+    const own = { ...placed, build: buildOf(name) ?? options.build }
     const start = starterOf(name, own)
     if (start === undefined) missing.push(name)
     else contenders.push(new Contender(name, start, own, stopped))
@@ -51,9 +46,13 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
 }
 
 function ownContender(options: BenchOptions, stopped: AbortSignal): Contender {
-  if (options.amqp) return new Contender('meshmq by AMQP', () => startMeshmqAmqp(options), options, stopped)
-  if (options.redis) return new Contender('meshmq by RESP', () => startMeshmqRedis(options), options, stopped)
-  return new Contender('meshmq', () => MeshmqBroker.start(options), options, stopped)
+  const name = options.amqp ? 'meshmq by AMQP' : options.redis ? 'meshmq by RESP' : 'meshmq'
+  return new Contender(name, () => startMeshmq(options), options, stopped)
+}
+
+function startMeshmq(options: BenchOptions): Promise<Broker> {
+  if (options.amqp) return startMeshmqAmqp(options)
+  return options.redis ? startMeshmqRedis(options) : MeshmqBroker.start(options)
 }
 
 /** Undefined if the contender is a peer that is not installed. */
@@ -62,7 +61,7 @@ function starterOf(name: ContenderName, options: BenchOptions): (() => Promise<B
   if (isPeer(name)) return findPeer(name, options)
   // Fails before the first run if the checkout is not built.
   readBuild(options.build)
-  return () => MeshmqBroker.start(options)
+  return () => startMeshmq(options)
 }
 
 function workloadsOf(options: BenchOptions): [WorkloadName, Workload][] {

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import type { Work } from '../protocols/rounds.ts'
 
 const TOOL_TIMEOUT_MS = 600_000
 
@@ -25,48 +26,46 @@ export class KafkaTools {
     return (await promisify(execFile)(program, [...options, name, ...args], { timeout: TOOL_TIMEOUT_MS })).stdout
   }
 
-  /** Resolves with the records a second. Throws unless all were confirmed. */
-  async produce({ server, topic, records, size }: Load, settings: readonly string[]): Promise<number> {
-    const load = ['--num-records', `${records}`, '--record-size', `${size}`, '--throughput', '-1']
-    const args = [
-      '--bootstrap-server',
-      server,
-      '--topic',
-      topic,
-      ...load,
-      '--command-property',
-      'acks=all',
-      ...settings,
-    ]
-    const output = await this.run('org.apache.kafka.tools.ProducerPerformance', args)
-    return figureOf(output, new RegExp(`^${records} records sent, ([\\d.]+) records/sec.*50th`, 'm'))
-  }
-
-  /** The same for a new consumer group, without the time that it takes to join. */
-  async consume({ server, topic, records }: Load): Promise<number> {
-    const args = ['--bootstrap-server', server, '--topic', topic, '--num-records', `${records}`, '--timeout', '60000']
-    const output = await this.run('org.apache.kafka.tools.ConsumerPerformance', args)
-    return figureOf(output, new RegExp(`, ${records}, .*, ([\\d.]+)$`, 'm'))
-  }
-
-  /** Resolves with the mean time from a produce to its fetch, in milliseconds. */
-  async latency({ server, topic, records, size }: Load): Promise<number> {
-    const load = ['--num-records', `${records}`, '--record-size', `${size}`, '--producer-acks', 'all']
-    const output = await this.run('org.apache.kafka.tools.EndToEndLatency', [
-      '--bootstrap-server',
-      server,
-      '--topic',
-      topic,
-      ...load,
+  /**
+   * Produces random letters, or random lines of `file` if it is given. `settings` are those of the producer. Throws
+   * unless all records were confirmed.
+   */
+  async produce({ address, topic, count, size }: Records, settings: readonly string[], file?: string): Promise<Work> {
+    const output = await this.run('org.apache.kafka.tools.ProducerPerformance', [
+      ...['--bootstrap-server', address, '--topic', topic, '--num-records', `${count}`, '--throughput', '-1'],
+      ...(file === undefined ? ['--record-size', `${size}`] : ['--payload-file', file]),
+      ...['--print-metrics', '--command-property', 'acks=all', ...settings],
     ])
-    return figureOf(output, /^Avg latency: ([\d.]+)/m)
+    const rate = figureOf(output, new RegExp(`^${count} records sent, ([\\d.]+) records/sec.*50th`, 'm'))
+    const bytes = figureOf(output, /^producer-metrics:outgoing-byte-total:.* ([\d.]+)$/m)
+    return { count, seconds: count / rate, totals: { 'network B': bytes } }
+  }
+
+  /** Reads the topic with a new consumer group. The time that it takes to join does not count. */
+  async consume({ address, topic, count }: Records): Promise<Work> {
+    const output = await this.run('org.apache.kafka.tools.ConsumerPerformance', [
+      ...['--bootstrap-server', address, '--topic', topic, '--num-records', `${count}`],
+      ...['--timeout', '60000', '--print-metrics'],
+    ])
+    const rate = figureOf(output, new RegExp(`, ${count}, .*, ([\\d.]+)$`, 'm'))
+    const bytes = figureOf(output, /^consumer-metrics:incoming-byte-total:.* ([\d.]+)$/m)
+    return { count, seconds: count / rate, totals: { 'network B': bytes } }
+  }
+
+  /** Produces each record when the previous one has been fetched. */
+  async roundTrips({ address, topic, count, size }: Records): Promise<Work> {
+    const output = await this.run('org.apache.kafka.tools.EndToEndLatency', [
+      ...['--bootstrap-server', address, '--topic', topic, '--num-records', `${count}`],
+      ...['--record-size', `${size}`, '--producer-acks', 'all'],
+    ])
+    return { count, seconds: (count * figureOf(output, /^Avg latency: ([\d.]+)/m)) / 1000 }
   }
 }
 
-export interface Load {
-  readonly server: string
+export interface Records {
+  readonly address: string
   readonly topic: string
-  readonly records: number
+  readonly count: number
   readonly size: number
 }
 

@@ -1,91 +1,90 @@
-/** `kafka`: Kafka's own tools against meshmq and against Kafka. Both clusters stay up, and take turns. */
+/** `kafka`: Kafka's own tools against meshmq and against Kafka. */
+import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { totalResidentBytes } from '../stats/system.ts'
-import { restart } from '../workloads/backlog.ts'
+import type { BenchOptions } from '../options.ts'
+import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
+import type { Server } from '../protocols/servers.ts'
 import { limited, MIB } from '../workloads/byte-limits.ts'
-import type { Bench, Figures, Row } from '../workloads/workload.ts'
-import { KafkaPeer, withAdmin } from './peer.ts'
-import { KafkaTools, type Load } from './tools.ts'
+import { jsonRecord } from './json-records.ts'
+import { startKafka, withAdmin } from './peer.ts'
+import { KafkaTools, type Records } from './tools.ts'
 
-/** The first port after those of meshmq. */
-const PEER_PORTS_AT = 10
 const RECORDS = 2_000_000
 const RUN_BYTES = 400 * MIB
 const LATENCY_RECORDS = 2_000
 const LARGE_BATCHES = ['batch.size=262144', 'linger.ms=10']
+const CODECS = ['lz4', 'zstd']
+/** The producer draws its records from this many bytes of JSON, so that few of them repeat within a batch. */
+const JSON_BYTES = 32 * MIB
 
-/** A row's load on a new topic. It resolves with the figure. */
-interface Measurement {
+/** What a round does with its new topic. */
+interface TopicLoad extends Pick<Records, 'count' | 'size'> {
   readonly name: string
-  readonly size: number
   readonly partitions: number
-  readonly records: number
   readonly configs?: Readonly<Record<string, string>>
-  run(load: Load): Promise<number>
+  run(server: Server, records: Records): Promise<Record<string, Phase>>
 }
 
-export async function kafkaWorkload(bench: Bench): Promise<Row[]> {
-  const { options, cluster } = bench
+export function kafkaWorkload(options: BenchOptions): ProtocolWorkload {
   const tools = new KafkaTools(options.programs)
-  const peer = new KafkaPeer(options.port + PEER_PORTS_AT, path.join(options.directory, 'kafka'))
-  const rowOf = (name: string, runs: Figures[]) => ({ name: `kafka ${name}`, runs, problems: [] })
-  try {
-    const rows = [rowOf('start, ms', [figuresOf(await restart(bench), await peer.start(tools))])]
-    const measurements = measurementsOf(bench, tools)
-    let topics = 0
-    const both = async (each: Measurement) =>
-      figuresOf(
-        await measure(cluster.kafkaServers[0]!, `run${++topics}`, each),
-        await measure(peer.server, `run${topics}`, each),
-      )
-    // This run warms both up.
-    await both(measurements[0]!)
-    for (const each of measurements) {
-      const runs: Figures[] = []
-      while (runs.length < options.reps) runs.push(await both(each))
-      rows.push(rowOf(each.name, runs))
-    }
-    return [
-      ...rows,
-      rowOf('memory at the end, MB', [
-        figuresOf(totalResidentBytes(cluster.pids) / 1e6, totalResidentBytes(peer.pids) / 1e6),
-      ]),
-    ]
-  } finally {
-    await peer.stop()
+  const produce = (settings: readonly string[], file?: string) => async (server: Server, records: Records) => {
+    const phase = await measurePhase(server, () => tools.produce(records, settings, file))
+    return { produce: { ...phase, totals: { ...phase.totals, 'stored B': await server.storedBytes!(records.topic) } } }
+  }
+  const produceAndFetch = (settings: readonly string[], file?: string) => async (server: Server, records: Records) => {
+    const produced = await produce(settings, file)(server, records)
+    const phase = await measurePhase(server, () => tools.consume(records))
+    return { ...produced, fetch: { ...phase, totals: { ...produced.produce.totals, ...phase.totals } } }
+  }
+  const loads = options.sizes.flatMap((size) => {
+    const count = options.messages ?? limited(RECORDS, RUN_BYTES, size)
+    const file = path.join(options.directory, `json-${size}.txt`)
+    const lines = Array.from({ length: limited(count, JSON_BYTES, size) }, (_, id) => jsonRecord(id, size))
+    writeFileSync(file, lines.join('\n'))
+    return options.partitions.flatMap((partitions): TopicLoad[] => {
+      const named = (name: string) => ({
+        name: `${name}, ${size} B, ${partitions} partitions`,
+        size,
+        count,
+        partitions,
+      })
+      return [
+        { ...named('default producer'), run: produce([]) },
+        { ...named('large batches'), run: produceAndFetch(LARGE_BATCHES) },
+        { ...named('Kafka syncs'), run: produce(LARGE_BATCHES), configs: { 'flush.messages': '1' } },
+        ...CODECS.map((codec) => ({
+          ...named(`JSON with ${codec}`),
+          run: produceAndFetch([...LARGE_BATCHES, `compression.type=${codec}`], file),
+        })),
+      ]
+    })
+  })
+  loads.push({
+    name: 'one at a time',
+    size: 128,
+    count: Math.min(LATENCY_RECORDS, options.messages ?? LATENCY_RECORDS),
+    partitions: 1,
+    run: async (server, records) => ({ 'end to end': await measurePhase(server, () => tools.roundTrips(records)) }),
+  })
+  return {
+    protocol: 'kafka',
+    startPeer: (_, { port, directory }) => startKafka(port, path.join(directory, 'kafka'), tools),
+    loads: loads.map(onNewTopic),
   }
 }
 
-function figuresOf(meshmq: number, kafka: number): Figures {
-  return { meshmq, Kafka: kafka, 'meshmq / Kafka': meshmq / kafka }
-}
-
-function measurementsOf({ options }: Bench, tools: KafkaTools): Measurement[] {
-  const inLargeBatches = (load: Load) => tools.produce(load, LARGE_BATCHES)
-  const all = options.partitions.flatMap((partitions) =>
-    options.sizes.flatMap((size): Measurement[] => {
-      const shared = { size, partitions, records: options.messages ?? limited(RECORDS, RUN_BYTES, size) }
-      const named = (name: string) => ({ ...shared, name: `${name}, ${size} B, ${partitions} partitions, records/s` })
-      return [
-        { ...named('default producer'), run: (load) => tools.produce(load, []) },
-        { ...named('large batches'), run: inLargeBatches },
-        { ...named('large batches, Kafka syncs'), run: inLargeBatches, configs: { 'flush.messages': '1' } },
-        { ...named('consumer'), run: (load) => inLargeBatches(load).then(() => tools.consume(load)) },
-      ]
-    }),
-  )
-  const records = Math.min(LATENCY_RECORDS, options.messages ?? LATENCY_RECORDS)
-  return [
-    ...all,
-    { name: 'end-to-end latency, ms', size: 128, partitions: 1, records, run: (load) => tools.latency(load) },
-  ]
-}
-
-async function measure(server: string, topic: string, { size, partitions, records, configs = {}, run }: Measurement) {
+function onNewTopic({ name, size, count, partitions, configs = {}, run }: TopicLoad): Load {
   const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
-  const topics = [{ topic, numPartitions: partitions, replicationFactor: 3, configEntries }]
-  await withAdmin(server, (admin) => admin.createTopics({ topics, waitForLeaders: false }))
-  const figure = await run({ server, topic, records, size })
-  await withAdmin(server, (admin) => admin.deleteTopics({ topics: [topic] }))
-  return figure
+  return {
+    name,
+    isLong: true,
+    async round(server, topic) {
+      const address = server.addresses[0]!
+      const topics = [{ topic, numPartitions: partitions, replicationFactor: 3, configEntries }]
+      await withAdmin(address, (admin) => admin.createTopics({ topics, waitForLeaders: false }))
+      const phases = await run(server, { address, topic, count, size })
+      await withAdmin(address, (admin) => admin.deleteTopics({ topics: [topic] }))
+      return phases
+    },
+  }
 }

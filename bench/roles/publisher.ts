@@ -1,5 +1,5 @@
 /** Publishes messages to a topic. */
-import { openClient } from '../clients/open.ts'
+import { openSender } from '../clients/open.ts'
 import { type FeatureName, featureOf } from '../features.ts'
 import { type PublishFigures, type PublishPlan, PublishRun } from './publish-run.ts'
 import { bodyMaker, cpuSince, type RoleControl } from './role.ts'
@@ -8,6 +8,8 @@ export interface PublisherParams extends PublishPlan {
   readonly server: string
   readonly topic: string
   readonly size: number
+  /** The number of clients. If there are several, each has one call in flight. Default: one. */
+  readonly clients?: number | undefined
   /** The stream to which the messages are appended. Default: they are published. */
   readonly stream?: string | undefined
   /** Default: plain messages. */
@@ -20,7 +22,7 @@ export interface PublisherResult extends PublishFigures {
 
 export async function publisher(params: PublisherParams, control: RoleControl): Promise<PublisherResult> {
   const { server, topic, size, window, stream, feature = 'plain' } = params
-  const client = await openClient(server, window)
+  const client = await openSender(server, window, params.clients)
   const body = bodyMaker(size)
   const { publish: optionsOf } = featureOf(feature)
   control.ready()

@@ -1,15 +1,14 @@
-/** One round at one server: it fills a new standard queue, receives all messages, and deletes them. */
+/** One round at one server, with a new standard queue. */
+import { measurePhase, type Phase, type Work } from '../protocols/rounds.ts'
+import type { Server } from '../protocols/servers.ts'
 import { SqsConnection } from './connection.ts'
 
-export const PHASES = ['send', 'receive', 'delete'] as const
-export type Phase = (typeof PHASES)[number]
-
-export interface Load {
+export interface Calls {
   readonly size: number
   /** The messages of a call. With 1, the calls are those for single messages. */
   readonly batch: number
   /** The concurrent calls, each on a connection of its own. */
-  readonly calls: number
+  readonly inFlight: number
   readonly messages: number
 }
 
@@ -23,15 +22,35 @@ interface Received {
   readonly Body: string
 }
 
-/** Resolves with the seconds of each phase. Rejects unless each message was received once, and is gone at the end. */
-export async function runRound(server: string, QueueName: string, load: Load): Promise<Record<Phase, number>> {
+type Phases = Record<string, Phase>
+
+/** Sends, receives and deletes all messages. Rejects unless each was received once, and is gone at the end. */
+export function runRound(server: Server, queue: string, load: Calls): Promise<Phases> {
+  return withQueue(server, queue, load, async (round) => ({
+    send: await measurePhase(server, () => round.send()),
+    receive: await measurePhase(server, () => round.receive()),
+    delete: await measurePhase(server, () => round.delete()),
+  }))
+}
+
+/** Polls an empty queue `load.messages` times, without waiting. */
+export function runEmptyRound(server: Server, queue: string, load: Calls): Promise<Phases> {
+  return withQueue(server, queue, load, async (round) => ({ receive: await measurePhase(server, () => round.poll()) }))
+}
+
+async function withQueue(
+  { addresses }: Server,
+  QueueName: string,
+  load: Calls,
+  run: (round: Round) => Promise<Phases>,
+): Promise<Phases> {
+  const server = addresses[0]!
   const connections: SqsConnection[] = []
   try {
-    while (connections.length < load.calls) connections.push(await SqsConnection.open(server))
+    while (connections.length < load.inFlight) connections.push(await SqsConnection.open(server))
     const first = connections[0]!
     const { QueueUrl } = await first.call<{ readonly QueueUrl: string }>('CreateQueue', { QueueName })
-    const round = new Round(connections, QueueUrl, load)
-    const seconds = { send: await round.send(), receive: await round.receive(), delete: await round.delete() }
+    const phases = await run(new Round(connections, QueueUrl, load))
     const { Attributes } = await first.call<{ readonly Attributes: Record<string, string> }>('GetQueueAttributes', {
       QueueUrl,
       AttributeNames: COUNTS,
@@ -40,7 +59,7 @@ export async function runRound(server: string, QueueName: string, load: Load): P
       throw new Error(`${server} has kept deleted messages: ${JSON.stringify(Attributes)}`)
     }
     await first.call('DeleteQueue', { QueueUrl })
-    return seconds
+    return phases
   } finally {
     for (const connection of connections) connection.close()
   }
@@ -49,23 +68,23 @@ export async function runRound(server: string, QueueName: string, load: Load): P
 class Round {
   readonly #connections: readonly SqsConnection[]
   readonly #url: string
-  readonly #load: Load
+  readonly #load: Calls
   readonly #body: string
   /** The receipt handles, by the id of the message. */
   readonly #handles = new Map<string, string>()
 
-  constructor(connections: readonly SqsConnection[], url: string, load: Load) {
+  constructor(connections: readonly SqsConnection[], url: string, load: Calls) {
     this.#connections = connections
     this.#url = url
     this.#load = load
     this.#body = 'x'.repeat(load.size)
   }
 
-  send(): Promise<number> {
+  send(): Promise<Work> {
     return this.#callForEach('SendMessage', new Array(this.#load.messages).fill({ MessageBody: this.#body }))
   }
 
-  receive(): Promise<number> {
+  receive(): Promise<Work> {
     return this.#timed(async (connection, _, count) => {
       for (let left = count; left > 0; ) {
         const { Messages = [] } = await connection.call<{ readonly Messages?: Received[] }>('ReceiveMessage', {
@@ -84,12 +103,20 @@ class Round {
     })
   }
 
-  delete(): Promise<number> {
+  poll(): Promise<Work> {
+    return this.#timed(async (connection) => {
+      const input = { QueueUrl: this.#url, WaitTimeSeconds: 0 }
+      const { Messages = [] } = await connection.call<{ readonly Messages?: Received[] }>('ReceiveMessage', input)
+      if (Messages.length > 0) throw new Error(`${this.#url} has delivered a message that nobody has sent`)
+    })
+  }
+
+  delete(): Promise<Work> {
     const entries = Array.from(this.#handles.values(), (ReceiptHandle) => ({ ReceiptHandle }))
     return this.#callForEach('DeleteMessage', entries)
   }
 
-  #callForEach(action: string, entries: readonly object[]): Promise<number> {
+  #callForEach(action: string, entries: readonly object[]): Promise<Work> {
     const QueueUrl = this.#url
     return this.#timed(async (connection, from, count) => {
       if (this.#load.batch === 1) return void (await connection.call(action, { QueueUrl, ...entries[from] }))
@@ -99,8 +126,8 @@ class Round {
     })
   }
 
-  /** Each connection takes the next batch when it has finished one. Resolves with the seconds for all messages. */
-  async #timed(work: (connection: SqsConnection, from: number, count: number) => Promise<void>): Promise<number> {
+  /** Each connection takes the next batch when it has finished one. */
+  async #timed(work: (connection: SqsConnection, from: number, count: number) => Promise<void>): Promise<Work> {
     const { messages, batch } = this.#load
     const startMs = performance.now()
     let next = 0
@@ -112,6 +139,6 @@ class Round {
       }
     })
     await Promise.all(loops)
-    return (performance.now() - startMs) / 1000
+    return { count: messages, seconds: (performance.now() - startMs) / 1000 }
   }
 }

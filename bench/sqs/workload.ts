@@ -1,77 +1,47 @@
-/** `sqs`: the same calls against meshmq and against ElasticMQ. Both stay up, and take turns round by round. */
+/** `sqs`: the same calls against meshmq and against ElasticMQ. */
 import path from 'node:path'
+import type { BenchOptions, ContenderName } from '../options.ts'
+import type { Load, ProtocolWorkload } from '../protocols/rounds.ts'
+import type { Server } from '../protocols/servers.ts'
 import { limited, MIB } from '../workloads/byte-limits.ts'
-import type { Bench, Figures, Row } from '../workloads/workload.ts'
-import { ElasticMqPeer } from './peer.ts'
-import { type Load, PHASES, type Phase, runRound } from './round.ts'
+import { startElasticMq } from './peer.ts'
+import { type Calls, runEmptyRound, runRound } from './round.ts'
 
-/** The first port after those of meshmq's adapter. */
-const PEER_PORTS_AT = 23
 const BATCHES = [1, 10]
+const CALLS_MAX = 64
 /** The calls in each phase of a round, by the number of concurrent calls. */
 const ROUND_CALLS = new Map([
   [1, 200],
-  [64, 2_000],
+  [CALLS_MAX, 2_000],
 ])
 const ROUND_BYTES = 100 * MIB
 /** A JVM needs tens of thousands of calls until it has compiled their code. */
-const WARM_UP_ROUNDS = 10
+const JVM_WARM_UP_ROUNDS = 10
 
-export async function sqsWorkload({ options, cluster }: Bench): Promise<Row[]> {
-  const peer = new ElasticMqPeer(options.port + PEER_PORTS_AT, path.join(options.directory, 'elasticmq'))
+export function sqsWorkload(options: BenchOptions): ProtocolWorkload {
+  const callsOf = (size: number, inFlight: number, batch: number): Calls => {
+    const messages = options.messages ?? limited(ROUND_CALLS.get(inFlight)! * batch, ROUND_BYTES, size)
+    return { size, batch, inFlight, messages }
+  }
   const loads = options.sizes.flatMap((size) =>
-    [...ROUND_CALLS].flatMap(([calls, total]) =>
-      BATCHES.map((batch): Load => {
-        return { size, batch, calls, messages: options.messages ?? limited(total * batch, ROUND_BYTES, size) }
-      }),
+    [...ROUND_CALLS.keys()].flatMap((inFlight) =>
+      BATCHES.map(
+        (batch): Load => ({
+          name: `${size} B, ${batch === 1 ? 'singly' : `batches of ${batch}`} with ${inFlight} in flight`,
+          round: (server, id) => runRound(server, id, callsOf(size, inFlight, batch)),
+        }),
+      ),
     ),
   )
-  try {
-    await peer.start(options.programs)
-    const turns = new Turns(cluster.sqsServers[cluster.urls.indexOf(await cluster.clientUrl())]!, peer.server)
-    for (const load of loads.filter(({ size, calls }) => size === options.sizes[0] && calls > 1)) {
-      for (let i = 0; i < WARM_UP_ROUNDS; i++) await turns.run(load, 0)
-    }
-    const rows: Row[] = []
-    for (const load of loads) {
-      await turns.run(load, options.warmUpSeconds)
-      const runs: Record<Phase, Figures>[] = []
-      while (runs.length < options.reps) runs.push(await turns.run(load, options.seconds))
-      const kind = `${load.size} B, ${load.batch === 1 ? 'singly' : `batches of ${load.batch}`}, ${load.calls} in flight`
-      for (const phase of PHASES) {
-        rows.push({ name: `sqs ${phase}, ${kind}, msgs/s`, runs: runs.map((run) => run[phase]), problems: [] })
-      }
-    }
-    return rows
-  } finally {
-    await peer.stop()
+  const emptyPolls: Load = {
+    name: `empty queue with ${CALLS_MAX} in flight`,
+    round: (server, id) => runEmptyRound(server, id, callsOf(1, CALLS_MAX, 1)),
   }
-}
-
-class Turns {
-  readonly #servers: readonly [meshmq: string, peer: string]
-  #rounds = 0
-
-  constructor(meshmq: string, peer: string) {
-    this.#servers = [meshmq, peer]
+  const startPeer = async (_: ContenderName, { port, directory, programs, sizes }: BenchOptions): Promise<Server> => {
+    const peer = await startElasticMq(port, path.join(directory, 'elasticmq'), programs)
+    for (let i = 0; i < JVM_WARM_UP_ROUNDS; i++)
+      for (const batch of BATCHES) await runRound(peer, `warm${i}-${batch}`, callsOf(sizes[0]!, CALLS_MAX, batch))
+    return peer
   }
-
-  /** Both do the same number of rounds, at least one, until they have had `seconds` each on average. */
-  async run(load: Load, seconds: number): Promise<Record<Phase, Figures>> {
-    const endMs = performance.now() + 2 * 1000 * seconds
-    const rounds: Record<Phase, number>[][] = [[], []]
-    do {
-      // A server may still be busy after its round, so the order alternates.
-      for (const i of ++this.#rounds % 2 === 0 ? [0, 1] : [1, 0]) {
-        rounds[i]!.push(await runRound(this.#servers[i]!, `round${this.#rounds}`, load))
-      }
-    } while (performance.now() < endMs)
-    const figuresOf = (phase: Phase): Figures => {
-      const [meshmq, ElasticMQ] = rounds.map(
-        (own) => (own.length * load.messages) / own.reduce((sum, round) => sum + round[phase], 0),
-      ) as [number, number]
-      return { meshmq, ElasticMQ, 'meshmq / ElasticMQ': meshmq / ElasticMQ }
-    }
-    return { send: figuresOf('send'), receive: figuresOf('receive'), delete: figuresOf('delete') }
-  }
+  return { protocol: 'sqs', startPeer, loads: [...loads, emptyPolls] }
 }

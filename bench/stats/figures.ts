@@ -56,7 +56,7 @@ export function tableLine(cells: readonly string[]): string {
 
 /** `median (least–most)`. */
 export function formatRuns(values: readonly number[]): string {
-  if (values.length < 2) return formatFigure(values[0] ?? Number.NaN)
+  if (values.length < 2 || values.every(Number.isNaN)) return formatFigure(values[0] ?? Number.NaN)
   return `${formatFigure(median(values))} (${formatFigure(Math.min(...values))}–${formatFigure(Math.max(...values))})`
 }
 

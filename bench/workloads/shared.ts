@@ -3,10 +3,12 @@
 import { type BenchOptions, type SharedName, sharedNames, type WorkloadName } from '../options.ts'
 import { windowFor } from './byte-limits.ts'
 import { consumeWorkload } from './consume.ts'
-import { appendWorkload, publishWorkload } from './publish.ts'
+import { appendWorkload, coldPublishWorkload, publishWorkload } from './publish.ts'
 import { requestWorkload } from './request.ts'
 import { replayWorkload } from './streams.ts'
 import type { Workload } from './workload.ts'
+
+const PUBLISHERS = 64
 
 export function isShared(name: WorkloadName): name is SharedName {
   return sharedNames.some((shared) => shared === name)
@@ -31,5 +33,9 @@ export function sharedWorkloads(name: SharedName, options: BenchOptions): Worklo
       return sizes.map(replayWorkload)
     case 'publish-latency':
       return sizes.map((size) => publishWorkload(name, size, 1))
+    case 'publishers':
+      return sizes.map((size) => publishWorkload(name, size, PUBLISHERS))
+    case 'cold-publish':
+      return sizes.map((size) => coldPublishWorkload(size, options.messages))
   }
 }

@@ -69,7 +69,7 @@ describe('--peers', () => {
     (option) => {
       expect(parseBenchOptions(['--peers=nats', option], '/data')).toMatchObject({
         slices: 9,
-        workloads: ['request-reply', 'publish-latency'],
+        workloads: ['request-reply', 'publish-latency', 'publishers'],
       })
       expect(() => parseBenchOptions([option], '/data')).toThrow('add --peers')
     },
@@ -80,6 +80,7 @@ describe('--peers', () => {
     [['fan-out', '--peers=floor']],
     [['--peers=build:']],
     [['--peers=kafka']],
+    [['sqs', '--peers=nats']],
     [['publish-consume', '--peers=nats', '--slices=9']],
   ])('refuses %j', (args) => {
     expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)

@@ -25,7 +25,7 @@ function checkout(version = '9.9.9', program = inject('cliProgram')): string {
 async function bench(...args: string[]): Promise<{ stdout: string; rows: Row[] }> {
   const folder = checkout()
   const json = path.join(folder, 'result.json')
-  const place = [`--build=${folder}`, `--dir=${folder}`, `--json=${json}`, `--port=${await freePortRow(PORTS)}`]
+  const place = [`--build=${folder}`, `--dir=${folder}`, `--json=${json}`, `--port=${await freePortRow(2 * PORTS)}`]
   const command = ['--import=tsx', 'bench/main.ts', ...place, '--reps=1', '--warm-up=1', '--secs=1', ...args]
   const { stdout } = await promisify(execFile)(process.execPath, command, { cwd: root })
   return { stdout, rows: JSON.parse(readFileSync(json, 'utf8')).rows }
@@ -43,6 +43,32 @@ it('With --redis, the workloads use the protocol of Redis', async () => {
   const { stdout } = await bench('publish,publish-consume', '--redis', '--size=128', '--messages=2000', '--window=100')
   const rows = stdout.matchAll(/^\| \*\*(\S+) .*\| meshmq by RESP \| [1-9]/gm)
   expect(Array.from(rows, ([, workload]) => workload)).toEqual(['publish', 'publish-consume'])
+})
+
+it('publishers has many clients, and cold-publish a fixed number of messages', async () => {
+  const { rows } = await bench('publishers,cold-publish', '--size=128', '--messages=50')
+  expect(rows.map(({ name }) => name)).toEqual([
+    'cold-publish 128 B, the first 50, meshmq',
+    'publishers 128 B, 64 in flight',
+  ])
+  for (const { runs } of rows) expect(runs[0]!['msgs/s']).toBeGreaterThan(0)
+})
+
+it('redis and sqs compare the chosen loads with another build, and count log entries', async () => {
+  const other = `build:${checkout('8.8.8')}`
+  const only = '--only=INCR,singly with 64,empty queue'
+  const { rows } = await bench('redis,sqs', '--size=128', '--messages=200', only, `--peers=${other}`)
+  const figures = new Map(rows.map(({ name, runs }) => [name, runs[0]!]))
+  const writes = [
+    ...['one node', 'three nodes'].map((where) => `redis shared INCR, ${where}`),
+    ...['send', 'receive', 'delete'].map((phase) => `sqs 128 B, singly with 64 in flight, ${phase}`),
+  ]
+  for (const name of [...writes, 'sqs empty queue with 64 in flight, receive']) {
+    const [own, peer] = [figures.get(`${name}: meshmq`)!, figures.get(`${name}: ${other}`)!]
+    expect(peer['meshmq is'], name).toBeCloseTo(own['per second']! / peer['per second']!)
+    if (writes.includes(name)) expect(own['log entries'], name).toBeGreaterThan(0)
+  }
+  expect(rows.filter(({ name }) => name.includes('SET'))).toEqual([])
 })
 
 describe('mixed-sizes', () => {

@@ -1,0 +1,123 @@
+/** Measures a load on several servers, which take turns round by round. So a slow period affects all of them equally. */
+import type { BenchOptions, ProtocolName } from '../options.ts'
+import { cpuSeconds, totalResidentBytes } from '../stats/system.ts'
+import type { Figures, Row } from '../workloads/workload.ts'
+import { type Server, type StartPeer, startServers } from './servers.ts'
+
+/** What a client has done in one phase of a round. */
+export interface Work {
+  /** The number of messages or calls. */
+  readonly count: number
+  readonly seconds: number
+  /** Further totals. Each gets a column, divided by `count`. */
+  readonly totals?: Figures
+}
+
+/** The same, with what it has cost the server. */
+export interface Phase extends Work {
+  readonly cpuSeconds: number
+  readonly logEntries: number
+}
+
+export interface Load {
+  readonly name: string
+  /** True if a run is a single round, whatever `--secs` and `--warm-up` are. */
+  readonly isLong?: boolean
+  /** Runs one round, and resolves with its phases by name. `id` is new in each round, for the names of queues or keys. */
+  round(server: Server, id: string): Promise<Readonly<Record<string, Phase>>>
+}
+
+export interface ProtocolWorkload {
+  readonly protocol: ProtocolName
+  readonly startPeer: StartPeer
+  readonly loads: readonly Load[]
+}
+
+export async function measurePhase(server: Server, run: () => Promise<Work>): Promise<Phase> {
+  const logEntries = async () => (await server.logEntries?.()) ?? Number.NaN
+  const entriesBefore = await logEntries()
+  const cpuBefore = cpuSeconds(server.pids)
+  const work = await run()
+  return { ...work, cpuSeconds: cpuSeconds(server.pids) - cpuBefore, logEntries: (await logEntries()) - entriesBefore }
+}
+
+/** Yields a row for each phase of each load and each server, as soon as the load has been measured. */
+export async function* measureInRounds(
+  { protocol, startPeer, loads }: ProtocolWorkload,
+  options: BenchOptions,
+  stopped: AbortSignal,
+): AsyncGenerator<Row> {
+  const chosen = loads.filter(({ name }) => options.only.length === 0 || options.only.some((it) => name.includes(it)))
+  if (chosen.length === 0) throw new Error(`--only matches none of: ${loads.map(({ name }) => name).join('; ')}`)
+  const servers = new Map<string, Server>()
+  try {
+    await startServers(protocol, options, startPeer, servers)
+    const rounds = new Rounds([...servers.values()], stopped)
+    for (const load of chosen) {
+      await rounds.run(load, options.warmUpSeconds)
+      const runs: Map<string, Figures[]>[] = []
+      while (runs.length < options.reps) runs.push(await rounds.run(load, options.seconds))
+      for (const phase of runs[0]!.keys()) {
+        const name = [`${protocol} ${load.name}`, phase].filter((part) => part !== '').join(', ')
+        for (const [i, server] of [...servers.keys()].entries())
+          yield { name: `${name}: ${server}`, runs: runs.map((run) => run.get(phase)![i]!), problems: [] }
+      }
+    }
+    for (const [name, { startMs, pids }] of servers) {
+      const figures = { 'start ms': startMs, 'node MB at the end': totalResidentBytes(pids) / 1e6 }
+      yield { name: `${protocol}: ${name}`, runs: [figures], problems: [] }
+    }
+  } finally {
+    await Promise.all(Array.from(servers.values(), (server) => server.stop()))
+  }
+}
+
+class Rounds {
+  readonly #servers: readonly Server[]
+  readonly #stopped: AbortSignal
+  #count = 0
+
+  constructor(servers: readonly Server[], stopped: AbortSignal) {
+    this.#servers = servers
+    this.#stopped = stopped
+  }
+
+  /**
+   * All servers do the same number of rounds, at least one, until they have had `seconds` each on average. Resolves
+   * with the figures of each server, by phase.
+   */
+  async run(load: Load, seconds: number): Promise<Map<string, Figures[]>> {
+    const servers = this.#servers
+    const endMs = performance.now() + servers.length * 1000 * seconds
+    const rounds = servers.map((): Readonly<Record<string, Phase>>[] => [])
+    do {
+      this.#count += 1
+      for (let turn = 0; turn < servers.length; turn++) {
+        this.#stopped.throwIfAborted()
+        // A server may still be busy after its round, so the order rotates.
+        const i = (this.#count + turn) % servers.length
+        rounds[i]!.push(await load.round(servers[i]!, `round${this.#count}`))
+      }
+    } while (load.isLong !== true && performance.now() < endMs)
+    const phases = Object.keys(rounds[0]![0]!)
+    return new Map(phases.map((phase) => [phase, figuresOf(rounds.map((own) => own.map((round) => round[phase]!)))]))
+  }
+}
+
+/** `byServer` has the rounds of one phase for each server. The first server is compared with the others. */
+function figuresOf(byServer: readonly (readonly Phase[])[]): Figures[] {
+  const sum = (rounds: readonly Phase[], of: (phase: Phase) => number) => rounds.reduce((all, it) => all + of(it), 0)
+  const perItem = (rounds: readonly Phase[], of: (phase: Phase) => number) =>
+    sum(rounds, of) / sum(rounds, ({ count }) => count)
+  const rates = byServer.map((rounds) => 1 / perItem(rounds, ({ seconds }) => seconds))
+  return byServer.map((rounds, i) => {
+    const totals = Object.keys(rounds[0]!.totals ?? {})
+    return {
+      'per second': rates[i]!,
+      'meshmq is': i === 0 ? Number.NaN : rates[0]! / rates[i]!,
+      'node CPU s/M': perItem(rounds, ({ cpuSeconds }) => cpuSeconds) * 1e6,
+      'log entries': perItem(rounds, ({ logEntries }) => logEntries),
+      ...Object.fromEntries(totals.map((name) => [name, perItem(rounds, (phase) => phase.totals![name]!)])),
+    }
+  })
+}

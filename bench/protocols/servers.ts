@@ -1,0 +1,52 @@
+/** The servers of a workload that uses another broker's protocol. All of them stay up for the whole workload. */
+import { rmSync } from 'node:fs'
+import { MeshmqBroker } from '../brokers/meshmq.ts'
+import { optionsApart } from '../brokers/programs.ts'
+import { type BenchOptions, buildOf, type ContenderName, canRun, type ProtocolName } from '../options.ts'
+
+export interface Server {
+  /** The host and port of each node that accepts writes. The first one is for clients that use a single node. */
+  readonly addresses: readonly string[]
+  readonly pids: readonly number[]
+  /** The time from the start of the processes until they were ready. */
+  readonly startMs: number
+  /** The number of committed log entries. Absent for other brokers. */
+  logEntries?(): Promise<number>
+  /** The size of a topic's records on one node. */
+  storedBytes?(topic: string): Promise<number>
+  stop(): Promise<void>
+}
+
+/** Starts a peer that is not a build of meshmq. */
+export type StartPeer = (name: ContenderName, options: BenchOptions) => Promise<Server>
+
+/** Starts meshmq and then each peer, and adds them to `servers` by name. The caller stops them, also after a failure. */
+export async function startServers(
+  protocol: ProtocolName,
+  options: BenchOptions,
+  startPeer: StartPeer,
+  servers: Map<string, Server>,
+): Promise<void> {
+  servers.set('meshmq', await startMeshmq(protocol, options))
+  for (const name of options.peers.filter((peer) => canRun(peer, protocol))) {
+    const build = buildOf(name)
+    const own = optionsApart(options, servers.size)
+    servers.set(name, await (build === undefined ? startPeer(name, own) : startMeshmq(protocol, { ...own, build })))
+  }
+}
+
+async function startMeshmq(protocol: ProtocolName, options: BenchOptions): Promise<Server> {
+  const startedMs = performance.now()
+  const broker = await MeshmqBroker.start({ ...options, protocol })
+  const startMs = performance.now() - startedMs
+  const { cluster, client, pids } = broker
+  const first = cluster.urls.indexOf(await cluster.clientUrl())
+  return {
+    addresses: [...cluster.protocolServers.slice(first), ...cluster.protocolServers.slice(0, first)],
+    pids,
+    startMs,
+    logEntries: async () => (await cluster.status(first))?.commitIndex ?? Number.NaN,
+    storedBytes: async (topic) => (await client.stream(topic).stats({ consistent: true })).bytes,
+    stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
+  }
+}

@@ -1,0 +1,110 @@
+/** `redis`: many connections with one command in flight each, as the processes of a web application send them. */
+import { rmSync } from 'node:fs'
+import { findPeer } from '../brokers/programs.ts'
+import type { BenchOptions, ContenderName, PeerName } from '../options.ts'
+import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
+import type { Server } from '../protocols/servers.ts'
+import { SLICE_SECONDS } from '../workloads/slices.ts'
+import { RedisConnection } from './connection.ts'
+
+const CONNECTIONS = 50
+/** The number of keys that SET rotates through, and of the fields of the shared hash. */
+const NAMES = 1_000
+
+interface Command {
+  readonly name: string
+  /** Runs once before a round. */
+  readonly prepare?: (key: string) => string[]
+  /** The command with the number `i` in its round. `key` is new in each round. */
+  readonly args: (key: string, i: number) => string[]
+  /** A command, and the reply that it must have after a round of `count` commands. */
+  readonly check: (key: string, count: number) => [args: string[], reply: string | number]
+}
+
+function writesOf(size: number): Command[] {
+  const value = 'x'.repeat(size)
+  return [
+    {
+      name: `SET, ${size} B`,
+      args: (key, i) => ['SET', `key${i % NAMES}`, key.padEnd(size, 'x')],
+      check: (key) => [['GET', 'key0'], key.padEnd(size, 'x')],
+    },
+    {
+      name: `XADD, ${size} B`,
+      args: (key) => ['XADD', key, '*', 'body', value],
+      check: (key, count) => [['XLEN', key], count],
+    },
+    {
+      name: `shared HSET, ${size} B`,
+      args: (key, i) => ['HSET', key, `field${i % NAMES}`, value],
+      check: (key, count) => [['HLEN', key], Math.min(count, NAMES)],
+    },
+  ]
+}
+
+const increment: Command = {
+  name: 'shared INCR',
+  args: (key) => ['INCR', key],
+  check: (key, count) => [['GET', key], count],
+}
+
+const emptyPolls: Command[] = [
+  { name: 'empty RPOP', args: (key) => ['RPOP', key], check: (key) => [['RPOP', key], -1] },
+  {
+    name: 'empty XREADGROUP',
+    prepare: (key) => ['XGROUP', 'CREATE', key, 'group', '0', 'MKSTREAM'],
+    args: (key) => ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', key, '>'],
+    check: (key) => [['XLEN', key], 0],
+  },
+]
+
+export function redisWorkload({ sizes }: BenchOptions): ProtocolWorkload {
+  const loadOf = (command: Command, nodes: number): Load => ({
+    name: `${command.name}, ${nodes === 1 ? 'one node' : 'three nodes'}`,
+    round: async (server, id) => ({ '': await runRound(server, nodes, command, id) }),
+  })
+  const writes = [...sizes.flatMap(writesOf), increment].flatMap((command) => [loadOf(command, 1), loadOf(command, 3)])
+  return { protocol: 'redis', startPeer, loads: [...writes, ...emptyPolls.map((command) => loadOf(command, 1))] }
+}
+
+async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
+  const start = findPeer(name as PeerName, options)
+  if (start === undefined) throw new Error('redis-server is not installed: name its directory with --programs')
+  const startedMs = performance.now()
+  const broker = await start()
+  return {
+    // The replicas of Redis accept no writes.
+    addresses: [new URL(broker.urls[0]!).host],
+    pids: broker.pids,
+    startMs: performance.now() - startedMs,
+    stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
+  }
+}
+
+async function runRound(server: Server, nodes: number, command: Command, key: string): Promise<Phase> {
+  const addresses = server.addresses.slice(0, nodes)
+  const connections: RedisConnection[] = []
+  try {
+    for (let i = 0; i < CONNECTIONS; i++) connections.push(await RedisConnection.open(addresses[i % addresses.length]!))
+    const first = connections[0]!
+    // A server may set up a connection only with its first command, which is therefore not measured.
+    await Promise.all(connections.map((connection) => connection.call(['EXISTS', key])))
+    if (command.prepare !== undefined) await first.call(command.prepare(key))
+    const phase = await measurePhase(server, async () => {
+      const startMs = performance.now()
+      let count = 0
+      const loops = connections.map(async (connection) => {
+        while (performance.now() < startMs + SLICE_SECONDS * 1000) await connection.call(command.args(key, count++))
+      })
+      await Promise.all(loops)
+      return { count, seconds: (performance.now() - startMs) / 1000 }
+    })
+    const [args, expected] = command.check(key, phase.count)
+    const reply = await first.call(args)
+    if (reply !== `${expected}`) throw new Error(`after ${command.name}, ${args[0]} is ${reply} and not ${expected}`)
+    await first.call(['DEL', key])
+    return phase
+  } finally {
+    for (const connection of connections) connection.close()
+  }
+}
