@@ -177,10 +177,14 @@ function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: 
   if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')
   if (from.name === TOPICS_EXCHANGE && ifArguments !== undefined)
     return invalid(`a binding from ${TOPICS_EXCHANGE} cannot replace others`)
-  const targets = to instanceof Exchange ? [to] : [...new Set([to, state.exchanges.absentQueue(to.name)])]
-  const all = targets.flatMap((target) => [...state.exchanges.leadingTo(target)])
-  state.walked += all.length
-  const alike = all.filter((each) => each.from === from && each.key === key)
+  const targets: QueueBinding['to'][] =
+    to instanceof Exchange ? [to] : [...new Set([to, state.exchanges.absentQueue(to.name)])]
+  // Search the shorter of two lists: the bindings with this key, or those to this target.
+  const [withKey, toTarget] = [from.withKey(key), targets.reduce((sum, each) => sum + state.exchanges.countTo(each), 0)]
+  const isKeyRarer = withKey !== undefined && withKey.size < toTarget
+  const all = isKeyRarer ? [...withKey] : targets.flatMap((target) => [...state.exchanges.leadingTo(target)])
+  state.walked += state.rules.indexesReplacedBindings ? all.length : toTarget
+  const alike = all.filter((each) => each.from === from && each.key === key && targets.includes(each.to))
   const isMet = ifArguments === null ? alike.length === 0 : alike.some((each) => each.arguments === ifArguments)
   return isMet || ifArguments === undefined ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }
 }

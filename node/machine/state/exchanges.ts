@@ -148,6 +148,11 @@ export class Exchange<Q extends Named> {
     return { bindings: found, cost: keys.length + this.#trie.visits - visits + found.length }
   }
 
+  /** The bindings with exactly this key, or undefined unless this is a direct exchange, which has an index of them. */
+  withKey(key: string): ReadonlySet<Binding<Q>> | undefined {
+    return this.kind === 'direct' ? (this.#byKey.get(key) ?? new Set()) : undefined
+  }
+
   add(binding: Binding<Q>): void {
     this.bindings.add(binding)
     this.#listed = undefined

@@ -72,6 +72,25 @@ it('A binding with ifArguments replaces the others of its key, also the last one
   expect([bind('{"a":3}', '{"a":3}'), bound()]).toEqual(['ok', ['{"a":3}']])
 })
 
+it.each([
+  [6, true],
+  [5, false],
+])('One entry has the budget to replace 600 bindings of one queue, in version %i: %s', (version, fits) => {
+  const { world, client, configure } = scene(new World(), version)
+  configure('q')
+  client.control({ ...declaration, protocol: one })
+  const bindings = (values: string) =>
+    Array.from(
+      { length: 600 },
+      (_, i) => ({ type: 'bindExchange', exchange: 'x', queue: 'q', key: `${i}`, arguments: values }) as const,
+    )
+  for (const binding of bindings('{"a":1}')) client.control(binding)
+  world.apply(...bindings('{"a":2}').map((binding) => client.controlFrame(binding)))
+  const replaced = world.machine.routing.bindingsFrom('x')!.filter((each) => each.arguments === '{"a":2}')
+  expect(replaced.length === 600).toBe(fits)
+  expect(world.machine.routing.bindingsFrom('x')).toHaveLength(600)
+})
+
 describe('an exchange that deduplicates', () => {
   function topic(version?: number) {
     const it = scene(undefined, version)
