@@ -4,7 +4,7 @@
  */
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
-import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
+import { type DetachedSettlement, detachedActions, type Receipt, Unsettled } from '../../../wire/model/detached.ts'
 import { consumerRejection, receiveRejection } from '../commands/consumers.ts'
 import { isHandle } from '../commands/messages.ts'
 import { type CommandResult, invalid, isDelay, isIn, limitExceeded, onQueue } from '../commands/result.ts'
@@ -78,7 +78,12 @@ export const deleteOrChangeVisibility = onQueue((context, queue, session, { sett
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
   reportDuration(context, session, settlements[0]!)
   const problems = settlements.flatMap((each, i) => {
-    const problem = each.queue === queue.id ? settle(context, queue, each, settlements.length) : Unsettled.foreign
+    if (each.queue !== queue.id) return [[i, Unsettled.foreign] as const]
+    const holder = holderOf(context.state, queue, each)
+    const problem =
+      holder === undefined
+        ? settleLate(context, queue, each, settlements.length)
+        : settleOpen(context, holder, each.delivery, each)
     return problem === undefined ? [] : [[i, problem] as const]
   })
   return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
@@ -98,26 +103,14 @@ function reportDuration(
   reportAcknowledgement(context, session, holder.open.startAt(holder.open.lowerBound(delivery)))
 }
 
-function settle(
-  context: ApplyContext,
-  queue: Queue,
-  settlement: DetachedSettlement,
-  settlements: number,
-): Unsettled | undefined {
-  const { state } = context
-  const { delivery, message } = settlement
-  const holder = state.detached.consumers.get(settlement.consumer)
+/** Returns the SQS receive in which the receipt's delivery is still in flight. */
+function holderOf(state: State, queue: Queue, { consumer, delivery, message }: Receipt): Consumer | undefined {
+  const holder = state.detached.consumers.get(consumer)
   state.walked++
+  if (holder?.queue !== queue || !isHeld(holder, delivery)) return undefined
   // Two clusters that were restored from one backup may give the same delivery number to different messages. So the
   // message's position in the log must match the receipt too.
-  if (
-    holder?.queue === queue &&
-    isHeld(holder, delivery) &&
-    holder.open.hasAt(holder.open.lowerBound(delivery), message)
-  ) {
-    return settleOpen(context, holder, delivery, settlement)
-  }
-  return settleLate(context, queue, settlement, settlements)
+  return holder.open.hasAt(holder.open.lowerBound(delivery), message) ? holder : undefined
 }
 
 function areSettlements(value: Value): value is readonly (Value & DetachedSettlement)[] {
