@@ -44,3 +44,31 @@ it('A rejected message stays a dead letter after an empty redrive policy, and af
   }
   expect(await client.queue('meshmq.dead-letters').stats()).toMatchObject({ ready: 2 })
 })
+
+async function queueWithStored(values: Record<string, string>) {
+  const [sqs, name] = [sqsAt(endpointOf(mesh())), newName()]
+  await (await sdk()).queue(name).declare({ protocol: { name: 'sqs', values } })
+  const dead = queueAt(sqs, name)
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: 1 })
+  return { sqs, dead, source: await newQueue(sqs, { RedrivePolicy }) }
+}
+
+it.each(['{', 'null', '{"redrivePermission":"byQueue"}', '{"redrivePermission":"byQueue","sourceQueueArns":[1]}'])(
+  'An invalid RedriveAllowPolicy that another client has stored counts as none: %s',
+  async (RedriveAllowPolicy) => {
+    const { dead, source } = await queueWithStored({ RedriveAllowPolicy })
+    expect(await dead.attributes()).not.toHaveProperty('RedriveAllowPolicy')
+    expect((await source.attributes()).RedrivePolicy).toContain(dead.arn)
+  },
+)
+
+it.each(['{', '{}', '[null]', '7'])(
+  'Invalid details of move tasks that another client has stored are replaced: %s',
+  async (moveTasks) => {
+    const { sqs, dead } = await queueWithStored({ moveTasks })
+    const listed = async () => (await sqs.listMessageMoveTasks({ SourceArn: dead.arn })).Results ?? []
+    expect(await listed()).toEqual([])
+    await sqs.startMessageMoveTask({ SourceArn: dead.arn })
+    expect(await listed()).toMatchObject([{ StartedTimestamp: expect.any(Number) }])
+  },
+)

@@ -39,6 +39,15 @@ function hasTooManyValues(json: string): boolean {
   return values > VALUES_MAX
 }
 
+/** Parses JSON. Returns undefined if the text is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
 function read(value: unknown, shape: Shape, name: string): unknown {
   const result = convert(value, shape, name)
   if (result === undefined) throw invalidParameter(`The value of ${name} is not of the type ${shape.kind}.`)

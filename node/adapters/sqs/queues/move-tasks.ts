@@ -3,7 +3,9 @@
  * cluster does not record are stored in the settings of the source queue. A task is listed for as long as the cluster
  * remembers its redrive.
  */
+import * as z from 'zod'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, required } from '../operation.ts'
 import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from './names.ts'
@@ -14,17 +16,25 @@ const TASKS_MAX = 10
 const PER_SECOND_MAX = 500
 const STORED_AS = 'moveTasks'
 
-interface Task {
-  readonly redrive: number
-  readonly startedMs: number
-  readonly total: number
+const taskSchema = z.object({
+  redrive: z.int(),
+  startedMs: z.int(),
+  total: z.int(),
   /** The name of the destination queue. It is stored here, since the redrive forgets a destination that is deleted. */
-  readonly destination?: string | undefined
-  readonly isCancelled?: true
+  destination: z.string().optional(),
+  isCancelled: z.literal(true).optional(),
   /**
    * Why the move task will leave messages in the source queue. It is reported as `FailureReason` when the task ends.
    */
-  readonly failure?: string | undefined
+  failure: z.string().optional(),
+})
+const tasksSchema = z.array(taskSchema)
+
+type Task = z.infer<typeof taskSchema>
+
+/** Parses the stored details of a queue's tasks. Any client may have written them, and invalid ones count as none. */
+function tasksIn(stored: string | undefined): Task[] {
+  return tasksSchema.safeParse(parseJson(stored ?? '[]')).data ?? []
 }
 
 function queueOf(call: Call, parameter: string, arn: string | undefined) {
@@ -50,7 +60,7 @@ function notFound(message: string): AwsError {
  */
 async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
   await updateQueue(call, queue, (stored) => {
-    stored.set(STORED_AS, JSON.stringify(change(JSON.parse(stored.get(STORED_AS) ?? '[]')).slice(-TASKS_MAX)))
+    stored.set(STORED_AS, JSON.stringify(change(tasksIn(stored.get(STORED_AS))).slice(-TASKS_MAX)))
     return undefined
   }).catch(() => {})
 }
@@ -153,7 +163,7 @@ export const listMoveTasks = operation({
   output: { Results: list(taskShape, 'ListMessageMoveTasksResultEntry') },
   async handle(call, { SourceArn, MaxResults = 1 }) {
     const stats = queueOf(call, 'SourceArn', SourceArn)
-    const tasks: Task[] = JSON.parse(storedValue(stats, STORED_AS) ?? '[]')
+    const tasks = tasksIn(storedValue(stats, STORED_AS))
     const latest = (stats.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
     const listed = latest.map((each) => ({ ...tasks.find((task) => task.redrive === each.redrive), ...each }))
     const isShort = ({ isDone, to, moved, total = 0 }: (typeof listed)[number]) =>

@@ -4,6 +4,7 @@
  */
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo, type NamedQueue, nameInArn, queueArn } from './names.ts'
 import { type Stored, storedValue } from './stored.ts'
@@ -69,22 +70,24 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
     return NO_REDRIVE
   }
   if (isFifo(deadLetter) !== isFifo(queue)) throw invalidPolicy('both queues must be FIFO queues, or neither')
-  if (!allows(JSON.parse(storedValue(target, 'RedriveAllowPolicy') ?? '{}'), queue)) {
+  if (!allows(storedValue(target, 'RedriveAllowPolicy'), queue)) {
     throw invalidPolicy(`the RedriveAllowPolicy of ${quoted(deadLetter)} excludes this queue`)
   }
   // Set the backoff to 0, since `maxAttempts` alone would imply a backoff after each timeout.
   return { deadLetter, maxAttempts, retry: { initialMs: 0 } }
 }
 
-function allows({ redrivePermission, sourceQueueArns }: AllowPolicy, queue: string): boolean {
+/** Whether a stored allow policy admits the queue. Any client may have stored it, and an invalid one counts as none. */
+function allows(policy: string | undefined, queue: string): boolean {
+  const { redrivePermission, sourceQueueArns }: AllowPolicy = JSON.parse(checkAllowPolicy(policy) || '{}')
   if (redrivePermission !== 'byQueue') return redrivePermission !== 'denyAll'
   return (sourceQueueArns as string[]).some((arn) => nameInArn(arn) === queue)
 }
 
-/** Validates a `RedriveAllowPolicy`, given as a JSON object or empty. Returns it unchanged, or undefined if invalid. */
+/** Validates a `RedriveAllowPolicy`, which may be empty. Returns it unchanged, or undefined if it is invalid. */
 export function checkAllowPolicy(policy: string | undefined): string | undefined {
   if (!policy) return policy
-  const { redrivePermission: permission, sourceQueueArns: arns }: AllowPolicy = JSON.parse(policy)
+  const { redrivePermission: permission, sourceQueueArns: arns }: AllowPolicy = Object(parseJson(policy))
   if (permission === 'allowAll' || permission === 'denyAll') return arns === undefined ? policy : undefined
   const isList =
     Array.isArray(arns) && arns.length <= ALLOWED_SOURCES_MAX && arns.every((arn) => typeof arn === 'string')

@@ -1,7 +1,8 @@
 /** The policies that SNS reports for a new topic. They have no effect here, but deployment tools read and extend them. */
+
+import { parseJson } from '../codec/json.ts'
 import { ACCOUNT } from '../operation.ts'
 import { isObject } from './conditions.ts'
-import { parseJson } from './filter.ts'
 
 const OWNER_ACTIONS = [
   'GetTopicAttributes',

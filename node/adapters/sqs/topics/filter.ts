@@ -1,5 +1,7 @@
 /** Filter policies. They are compiled once, and evaluated on the attributes or the body of each message. */
+
 import { quoted } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 import type { Attribute, Attributes } from '../messages/attributes.ts'
 import { type Budget, conditionOf, invalidPolicy, isObject, isOperator, isScalar, type Scalar } from './conditions.ts'
 
@@ -82,15 +84,6 @@ function valueIn({ type, value }: Attribute): unknown {
   if (typeof value !== 'string') return []
   if (type === 'String.Array' || type === 'Number.Array') return parseJson(value) ?? value
   return type.startsWith('Number') ? Number(value) : value
-}
-
-/** Parses JSON. Returns undefined if the text is not JSON. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 /**

@@ -6,12 +6,13 @@
 import { fieldsText } from '../../../../wire/message/header-text.ts'
 import type { ReplicaBinding } from '../../shared/session-view.ts'
 import { AwsError } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 import type { Call } from '../operation.ts'
 import { nameInArn } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
 import { isObject } from './conditions.ts'
-import { type Filter, parseFilter, parseJson } from './filter.ts'
+import { type Filter, parseFilter } from './filter.ts'
 
 /** The argument that names the subscribed queue, in the binding of a dead-letter queue. */
 export const REDRIVE_OF = 'RedriveOf'
