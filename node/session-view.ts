@@ -51,6 +51,9 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     get version() {
       return machine.version
     },
+    get appliedIndex() {
+      return machine.appliedIndex
+    },
     get prefixes() {
       return routing.prefixes
     },

@@ -1,8 +1,8 @@
 /** Finds a message by its id. */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { FoundMessage, MessageSearch, Query } from '../../wire/frames/session.ts'
-import { idOfUuid } from '../../wire/model/message-uuid.ts'
+import type { FoundMessage, FoundPublish, MessageSearch, PublishSearch, Query } from '../../wire/frames/session.ts'
+import { idOfUuid, indexOfPublishUuid } from '../../wire/model/message-uuid.ts'
 import { defined, shown } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
 import type { Session } from '../session.ts'
@@ -51,6 +51,7 @@ export interface MessageWhereabouts {
 }
 
 const FIND_VERSION = 4
+const PUBLISH_ID_VERSION = 6
 
 export async function findMessage(
   id: string,
@@ -58,9 +59,48 @@ export async function findMessage(
   session: Session,
   timeoutMs: number,
 ): Promise<MessageWhereabouts> {
-  const { machineVersion, requests, settles } = session
+  const { machineVersion, settles } = session
   await machineVersion.until(FIND_VERSION, "'find'", timeoutMs, signal)
-  const message = readId(id, settles.idPrefix)
+  const publish = readPublishId(id, settles.idPrefix)
+  if (publish === undefined) return resultOf(await findCopies(readId(id, settles.idPrefix), signal, session))
+  let all: FoundMessage = { copies: [] }
+  for (const message of await messagesOfPublish(publish, signal, session, timeoutMs)) {
+    const found = await findCopies(message, signal, session)
+    all = { ...found, ...all, copies: [...all.copies, ...found.copies] }
+  }
+  return resultOf(all)
+}
+
+/** Parses the `MessageId` that SNS's Publish returns. Returns undefined for any other value. */
+export function readPublishId(id: unknown, prefix: string): PublishSearch | undefined {
+  const from = typeof id === 'string' ? indexOfPublishUuid(id, prefix) : undefined
+  return from === undefined ? undefined : { id: (id as string).toLowerCase(), from }
+}
+
+/** Returns the ids of the messages that an SNS publish has stored, as far as the log still has them. */
+export async function messagesOfPublish(
+  { id, from: start }: PublishSearch,
+  signal: AbortSignal | undefined,
+  { machineVersion, requests }: Session,
+  timeoutMs: number,
+): Promise<FoundPublish['messages']> {
+  await machineVersion.until(PUBLISH_ID_VERSION, 'the search for the id of an SNS publish', timeoutMs, signal)
+  for (let from = start; ; ) {
+    const found = (await requests.query(
+      'find',
+      { publish: { id, from }, consistent: true },
+      { signal },
+    )) as FoundPublish
+    if (found.from === undefined) return found.messages
+    from = found.from
+  }
+}
+
+async function findCopies(
+  message: MessageSearch,
+  signal: AbortSignal | undefined,
+  { requests }: Session,
+): Promise<FoundMessage> {
   const query: FindQuery = async (fields) =>
     (await requests.query('find', { message, ...fields, consistent: true }, { signal })) as FoundMessage
   let found = await findInQueues(query, message)
@@ -75,7 +115,7 @@ export async function findMessage(
   }
   // If no copy was found, the queues are searched again. A stream group may have moved the message from its stream into
   // its queue after the queues were searched, and before the stream was.
-  return resultOf(streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found)
+  return streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found
 }
 
 type FindQuery = (fields: Omit<Query, 'id' | 'what'>) => Promise<FoundMessage>

@@ -5,7 +5,7 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { PublishSearch, Query } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import {
@@ -17,7 +17,7 @@ import {
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
-import { insteadOfId, readId } from './find.ts'
+import { insteadOfId, messagesOfPublish, readId, readPublishId } from './find.ts'
 import { Listed, type ListOptions, readListOptions } from './list.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
@@ -131,7 +131,10 @@ export class SingleMessageCall {
     // Each dedupId is resolved first, so that an ambiguous one fails before anything is moved.
     const chosen = new Map<string, MessageId>()
     for (const ref of refs) {
-      const found = 'dedupId' in ref ? await this.#locate({ messages: [ref], ...filter }) : [ref]
+      const found =
+        'dedupId' in ref
+          ? await this.#locate({ messages: [ref], ...filter })
+          : ((await this.#resolve(ref)) as readonly MessageId[])
       for (const id of found) chosen.set(this.#textOf(id), idOf(id))
     }
     let moved = 0
@@ -165,13 +168,19 @@ export class SingleMessageCall {
     options: SingleMessageOptions | undefined,
   ): Promise<Fields> {
     rejectUnknown(call, options, ['origin', 'reason', 'signal'], 'second')
-    const fields = { messages: [this.#refOf(call, selector)], ...readFilter(options || {}) }
+    const [ref, filter] = [this.#refOf(call, selector), readFilter(options || {})]
     await this.#begin(`'${call}' of single messages`, options)
-    return fields
+    return { messages: await this.#resolve(ref), ...filter }
   }
 
-  #refOf(call: string, selector: MessageSelector): MessageRef {
-    if (typeof selector === 'string') return readId(selector, this.#session.settles.idPrefix)
+  /** Replaces the id of an SNS publish with the ids of its stored messages. */
+  async #resolve(ref: MessageRef | PublishSearch): Promise<readonly MessageRef[]> {
+    return 'from' in ref ? await messagesOfPublish(ref, this.#signal, this.#session, this.#timeoutMs) : [ref]
+  }
+
+  #refOf(call: string, selector: MessageSelector): MessageRef | PublishSearch {
+    const { idPrefix } = this.#session.settles
+    if (typeof selector === 'string') return readPublishId(selector, idPrefix) ?? readId(selector, idPrefix)
     if (isOptions(selector) && selector.dedupId !== undefined)
       return { dedupId: checkText('dedupId', selector.dedupId) }
     throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }, ${insteadOfId(selector)}`)
@@ -182,6 +191,7 @@ export class SingleMessageCall {
    * stream. A dedupId must be the only item of that list. Throws Precondition if several messages have that dedupId.
    */
   async #locate(fields: Fields, isOneEnough = false): Promise<readonly QueuedMessage[]> {
+    if (fields.messages!.length === 0) return []
     let { messages: rows, isGroup } = await this.#search(fields, isOneEnough)
     if (isGroup && rows.length === 0) rows = (await this.#search({ ...fields, unread: true }, isOneEnough)).messages
     // The queue is searched again, since the stream group may have moved the message from its stream into its queue

@@ -13,6 +13,7 @@ import {
   decodeSessionFrame,
   type Leave,
   type MessageSearch,
+  type PublishSearch,
   type Query,
   type ReplyItem,
   type RequestItem,
@@ -32,6 +33,7 @@ const WHAT_CHARS_MAX = 64
 const TOKEN_CHARS_MAX = 256
 /** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096
+const UUID_CHARS = 36
 
 /** Decodes a query frame. Throws MeshError `Protocol` if it is malformed. */
 export function readQuery(frame: Uint8Array): Query {
@@ -81,6 +83,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof headers === 'string' && { headers }),
     ...(Array.isArray(commands) && commands.every((each) => each instanceof Uint8Array) && { commands }),
     ...(message !== undefined && { message: readSought(message) }),
+    ...(fields.publish !== undefined && { publish: readPublish(fields.publish) }),
     ...(typeof state === 'string' && { state: state as MessageState }),
     ...(typeof after === 'string' && { after }),
     ...(messages !== undefined && { messages: readRefs(messages) }),
@@ -151,6 +154,12 @@ function readSought(value: unknown): MessageSearch {
     ...(isCount(to) && { to }),
     ...(Array.isArray(entries) && entries.every(isCount) && { entries }),
   }
+}
+
+function readPublish(value: unknown): PublishSearch {
+  const { id, from } = (value ?? {}) as Readonly<Record<string, unknown>>
+  if (typeof id === 'string' && id.length === UUID_CHARS && isCount(from)) return { id, from }
+  throw new MeshError('Protocol', "the query's publish has no valid id")
 }
 
 /** Decodes a leave frame. Throws MeshError `Protocol` if it is malformed. */

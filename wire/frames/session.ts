@@ -248,6 +248,8 @@ export interface Query {
   readonly isRepeated?: boolean
   /** For `find` and `job`: the id of the message to look for, and for `find` the range of the log to search. */
   readonly message?: MessageSearch
+  /** For `find`, instead of `message`: the SNS publish whose messages to identify. The answer is a `FoundPublish`. */
+  readonly publish?: PublishSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */
   readonly place?: BackupCursor
   /**
@@ -508,6 +510,21 @@ export interface MessageSearch {
    * frames, which copy the message to groups.
    */
   readonly entries?: readonly number[]
+}
+
+/** The search for the stored messages of an SNS publish (wire/model/message-uuid.ts). */
+export interface PublishSearch {
+  /** The publish id, in lower case. */
+  readonly id: string
+  /** The first log index to search. */
+  readonly from: number
+}
+
+export interface FoundPublish {
+  /** The ids of the stored messages. There is one for each form and delay with which queues got the publish. */
+  readonly messages: readonly { readonly session: number; readonly sequence: number }[]
+  /** The log index at which the next query continues. Absent if the search is over. */
+  readonly from?: number
 }
 
 /** The answer to the query `find`: where a message was published, and the queues that have a copy of it now. */

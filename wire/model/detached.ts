@@ -26,6 +26,8 @@ export interface ReceivedRow extends Receipt {
   readonly failures: number
   /** Only for a dead letter: the number of its deliveries in its source queue, and in the sources of that queue. */
   readonly sourceAttempts?: number
+  /** The queue in which the message began, if it left that queue by a move. Since machine version 6. */
+  readonly movedFrom?: string
 }
 
 export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const

@@ -5,12 +5,17 @@
  *
  * If the copies of one message in several queues need different ids, the highest bit of the hash is inverted, and a
  * hash of the queue replaces the upper 20 bits of the sequence.
+ *
+ * An SNS publish needs its id before it has a sequence number, since the signed envelope contains the id. Its *publish
+ * id* has the second highest bit of the hash inverted, a log index at or before the publish in place of the session,
+ * and a random number in place of the sequence. The stored messages carry it in their property `sqs.publishId`.
  */
 const PART_BITS = 53n
 const PART_MASK = (1n << PART_BITS) - 1n
 /** The number of bits that follow the UUID's variant field. */
 const LOW_BITS = 62n
 const COPY_FLAG = 1n << 15n
+const PUBLISH_FLAG = 1n << 14n
 /** The bits that are left for the sequence number in a UUID that also has the hash of a queue. */
 const COPY_SEQUENCE_BITS = 33
 export const COPY_HASHES = 2 ** 20
@@ -24,22 +29,43 @@ export function messageUuid(prefix: string, session: number, sequence: number, c
   const isCopy = copy !== undefined && sequence < 2 ** COPY_SEQUENCE_BITS
   const tag = isCopy ? tagOf(prefix) ^ COPY_FLAG : tagOf(prefix)
   const last = isCopy ? copy * 2 ** COPY_SEQUENCE_BITS + sequence : sequence
-  const bits = (((tag << PART_BITS) | BigInt(session)) << PART_BITS) | BigInt(last)
+  return uuidOf(tag, session, last)
+}
+
+/** Returns the message id in a UUID, or undefined if `messageUuid` did not create the string with this prefix. */
+export function idOfUuid(text: string, prefix: string): { session: number; sequence: number } | undefined {
+  const parts = partsOf(text, prefix)
+  if (parts === undefined || (parts.flag !== 0n && parts.flag !== COPY_FLAG)) return undefined
+  const { flag, first, last } = parts
+  return { session: first, sequence: flag === 0n ? last : last % 2 ** COPY_SEQUENCE_BITS }
+}
+
+/** Returns the id of an SNS publish that is about to be sent. The log must already have the entry `index`. */
+export function publishUuid(prefix: string, index: number, random: number): string {
+  return uuidOf(tagOf(prefix) ^ PUBLISH_FLAG, index, random)
+}
+
+/** Returns the log index in a UUID, or undefined if `publishUuid` did not create the string with this prefix. */
+export function indexOfPublishUuid(text: string, prefix: string): number | undefined {
+  const parts = partsOf(text, prefix)
+  return parts?.flag === PUBLISH_FLAG ? parts.first : undefined
+}
+
+function uuidOf(tag: bigint, first: number, last: number): string {
+  const bits = (((tag << PART_BITS) | BigInt(first)) << PART_BITS) | BigInt(last)
   const high = (bits >> LOW_BITS).toString(16).padStart(15, '0')
   const low = (BigInt.asUintN(Number(LOW_BITS), bits) | (2n << LOW_BITS)).toString(16)
   return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
 }
 
-/** Returns the message id in a UUID, or undefined if `messageUuid` did not create the string with this prefix. */
-export function idOfUuid(text: string, prefix: string): { session: number; sequence: number } | undefined {
-  const parts = UUID.exec(text)?.slice(1)
-  if (parts === undefined) return undefined
-  const high = BigInt(`0x${parts.slice(0, 3).join('')}`)
-  const bits = (high << LOW_BITS) | BigInt.asUintN(Number(LOW_BITS), BigInt(`0x${parts.slice(3).join('')}`))
+/** Splits a UUID into its two numbers, and `flag`: the bits in which its hash differs from that of the prefix. */
+function partsOf(text: string, prefix: string): { flag: bigint; first: number; last: number } | undefined {
+  const groups = UUID.exec(text)?.slice(1)
+  if (groups === undefined) return undefined
+  const high = BigInt(`0x${groups.slice(0, 3).join('')}`)
+  const bits = (high << LOW_BITS) | BigInt.asUintN(Number(LOW_BITS), BigInt(`0x${groups.slice(3).join('')}`))
   const flag = (bits >> (2n * PART_BITS)) ^ tagOf(prefix)
-  if (flag !== 0n && flag !== COPY_FLAG) return undefined
-  const sequence = flag === 0n ? bits & PART_MASK : BigInt.asUintN(COPY_SEQUENCE_BITS, bits)
-  return { session: Number((bits >> PART_BITS) & PART_MASK), sequence: Number(sequence) }
+  return { flag, first: Number((bits >> PART_BITS) & PART_MASK), last: Number(bits & PART_MASK) }
 }
 
 function tagOf(prefix: string): bigint {

@@ -32,6 +32,8 @@ export interface ReplicaBinding {
 export interface PublicFacts {
   /** The machine version in force. */
   readonly version: number
+  /** The index of the last log entry that the replica has applied. */
+  readonly appliedIndex: number
   /** The prefixes that virtual hosts put before the names of their queues and exchanges. */
   readonly prefixes: ReadonlySet<string>
   /** An upper bound of the number of Redis's keys. */

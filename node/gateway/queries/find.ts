@@ -169,7 +169,11 @@ const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.batch,
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
 /** Returns the frames of the log entry that hold messages published by one of these sessions or schedules. */
-export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KINDS_WITH_MESSAGES): SentFrame[] {
+export function framesOf(
+  entry: Entry,
+  sessions: Pick<ReadonlySet<number>, 'has'>,
+  kinds = KINDS_WITH_MESSAGES,
+): SentFrame[] {
   const frames: SentFrame[] = []
   if (entry.type !== EntryType.command) return frames
   const view = viewOf(entry.data)

@@ -37,6 +37,7 @@ import { RedisGateway } from '../redis/gateway.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
+import { findPublish } from './find-publish.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
@@ -242,7 +243,7 @@ export class Queries implements QueryHandler {
    */
   #reading(query: Query, session: ClientSession, outcome?: JobOutcome): (() => Promise<unknown>) | undefined {
     const { user } = session
-    const { what, name = '', max = 1, message, place } = query
+    const { what, name = '', max = 1, message, publish, place } = query
     const checked = (read: (permissions: QueryPermissions) => Promise<unknown>) => async () =>
       await read(this.#permissionsFor(session, query))
     switch (what) {
@@ -288,6 +289,7 @@ export class Queries implements QueryHandler {
       case 'connections':
         return () => this.#listings.connections(query)
       case 'find':
+        if (publish !== undefined) return checked(() => findPublish(this.#bodies, publish, this.#clock))
         if (message === undefined) return undefined
         return checked(async (permissions) => {
           const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => permissions.seesCopy(copy)

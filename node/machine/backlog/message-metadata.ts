@@ -124,6 +124,11 @@ export interface MessageMetadata {
    * dead letter whose last failure was in an SQS receive. A redrive or a move keeps the `id`.
    */
   readonly source: DeadLetterSource | undefined
+  /**
+   * The queue in which the message began, if it left that queue by a move. If it left as a dead letter, its first
+   * dead-letter record names the queue instead.
+   */
+  readonly movedFrom: string | undefined
 }
 
 /**
@@ -150,6 +155,7 @@ const none: MessageMetadata = {
   firstTakenMs: 0,
   movedBackAt: 0,
   source: undefined,
+  movedFrom: undefined,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
@@ -184,8 +190,8 @@ export function withDeadLetterRecord(
 }
 
 /** The fields that a message keeps when it moves to another queue. */
-function keptFields({ bytes, key, priority, given, sent }: MessageMetadata): Partial<MessageMetadata> {
-  return { bytes, key, priority, given, sent }
+function keptFields({ bytes, key, priority, given, sent, movedFrom }: MessageMetadata): Partial<MessageMetadata> {
+  return { bytes, key, priority, given, sent, movedFrom }
 }
 
 /**
@@ -253,6 +259,11 @@ export function withTransfer(metadata = none, transfer: Transfer): MessageMetada
   return { ...metadata, transfer }
 }
 
+/** Records that the message is being moved out of `queue`, if that is the first queue that it leaves. */
+export function withFirstQueue(metadata: MessageMetadata, queue: string): MessageMetadata {
+  return metadata.deaths.length > 0 || metadata.movedFrom !== undefined ? metadata : { ...metadata, movedFrom: queue }
+}
+
 /** Shared metadata of new messages without a key and a size, indexed by priority level. */
 const byPriority: MessageMetadata[] = []
 /**
@@ -301,12 +312,12 @@ export function ordered(
 }
 
 /**
- * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority and destination
- * are kept.
+ * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority, destination
+ * and first queue are kept.
  */
 export function freshMetadata(metadata = none): MessageMetadata | undefined {
-  const { bytes, key, priority, given, sent } = metadata
-  if (sent !== undefined) return { ...none, ...keptFields(metadata) }
+  const { bytes, key, priority, given, sent, movedFrom } = metadata
+  if (sent !== undefined || movedFrom !== undefined) return { ...none, ...keptFields(metadata) }
   return withSize(ordered(key, priority, given), bytes)
 }
 
@@ -375,6 +386,7 @@ export function withTimes(
     firstTakenMs: metadata.firstTakenMs,
     movedBackAt: metadata.movedBackAt,
     source: metadata.source,
+    movedFrom: metadata.movedFrom,
   }
 }
 
@@ -395,7 +407,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
-  if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0) return metadata
+  if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0 || metadata.movedFrom !== undefined) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -417,7 +429,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
     return false
   if (a.given !== b.given || a.sent !== b.sent || !isSameError(a.lastError, b.lastError)) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
-  if (a.movedBackAt !== b.movedBackAt) return false
+  if (a.movedBackAt !== b.movedBackAt || a.movedFrom !== b.movedFrom) return false
   if (a.source?.id !== b.source?.id || a.source?.keepsKey !== b.source?.keepsKey) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))

@@ -135,6 +135,7 @@ export function receivedRows({ id, queue, open }: Consumer): ReceivedRow[] {
       firstTakenMs: range.metadata!.firstTakenMs,
       failures: range.metadata!.failures,
       ...(range.metadata!.isDead && { sourceAttempts: sourceAttemptsOf(range.metadata!.deaths) }),
+      ...(range.metadata!.movedFrom !== undefined && { movedFrom: range.metadata!.movedFrom }),
     })
   }
   return rows

@@ -17,6 +17,7 @@ import {
   NO_HOPS,
   resetForMove,
   returnedDead,
+  withFirstQueue,
   withTransfer,
 } from '../backlog/message-metadata.ts'
 import { byOrder, isBefore, type MessageRange } from '../backlog/order-key.ts'
@@ -214,13 +215,14 @@ export function transfer(
 
 function movedMetadata(
   { rules }: State,
-  { isMove, at }: Source,
+  { queue, isMove, at }: Source,
   target: Queue,
   metadata: MessageMetadata | undefined,
 ): MessageMetadata | undefined {
   if (!rules.tracksTransfers) return resetForMove(metadata)
   const isBack = !isMove && target.name === at
-  const moved = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
+  const reset = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
+  const moved = rules.remembersFirstQueue ? withFirstQueue(reset, queue.name) : reset
   // Keep the dead letter's id from its original queue, since the SQS worker that had the message last may still delete
   // it with its receipt.
   const id = metadata?.source?.id

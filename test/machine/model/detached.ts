@@ -96,7 +96,8 @@ export function detach(model: ModelState, consumer: ModelConsumer, handles: read
     each.firstTakenMs ??= model.wallMs
     const receipt = { queue: queue.id, consumer: consumer.id, delivery: state.delivery, attempt: attempts + 1 }
     const ofSources = each.isDead && { sourceAttempts: attemptsFrom(each.deaths, each.deaths[0]!.queue) }
-    return { ...receipt, message, firstTakenMs: each.firstTakenMs, failures: each.failures, ...ofSources }
+    const ofMove = each.movedFrom !== undefined && { movedFrom: each.movedFrom }
+    return { ...receipt, message, firstTakenMs: each.firstTakenMs, failures: each.failures, ...ofSources, ...ofMove }
   })
   model.receipts.push(...rows)
   return rows

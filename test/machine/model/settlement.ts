@@ -228,7 +228,7 @@ function move(
   model: ModelState,
   message: DeadMessage,
   queue: ModelQueue,
-  metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail' | 'source'>,
+  metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail' | 'source' | 'movedFrom'>,
 ): void {
   join(
     model,
@@ -249,13 +249,13 @@ type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMe
 /** The fields that a message keeps in every queue. */
 type Portable = Pick<
   ModelMessage,
-  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail' | 'source'
+  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail' | 'source' | 'movedFrom'
 >
 
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source }: Portable,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source, movedFrom }: Portable,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
@@ -269,6 +269,7 @@ export function join(
     failures: 0,
     crashCount: 0,
     trail,
+    movedFrom,
     source,
     enqueuedAt: model.index,
     enqueuedMs: model.timeMs,
@@ -396,7 +397,9 @@ export function moveBack(
   const deaths = former === undefined ? letter.deaths : [former, ...letter.deaths.filter((each) => each !== former)]
   const trail = model.machineVersion >= 5 ? { queues: [], copies: 1 } : undefined
   const source = letter.source && { ...letter.source, keepsKey: false }
-  move(model, letter, target, { deaths, trail, isDead: former !== undefined, source })
+  const isFirstStep = model.machineVersion >= 6 && deaths.length === 0
+  const movedFrom = letter.movedFrom ?? (isFirstStep ? letter.queue.name : undefined)
+  move(model, letter, target, { deaths, trail, isDead: former !== undefined, source, movedFrom })
 }
 
 function originOf({ deaths }: Pick<ModelMessage, 'deaths'>): string {

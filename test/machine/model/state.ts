@@ -65,6 +65,8 @@ export interface ModelMessage {
   readonly source?: { readonly message: ModelMessage; readonly keepsKey: boolean } | undefined
   /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
+  /** The queue in which it began, if it left that queue by a move. */
+  readonly movedFrom?: string | undefined
   state:
     | { readonly is: 'ready' }
     | { readonly is: 'delayed'; readonly untilMs: number }

@@ -39,20 +39,16 @@ export type EnvelopeContext = z.infer<typeof contextSchema>
  * Adds the missing fields to an SNS envelope, and returns any other message unchanged. The context is validated, since
  * any client may have written it.
  */
-export function completeEnvelope(
-  message: SqsMessage,
-  queue: string,
-  { delivery, receipt }: ReceivedMessage,
-): SqsMessage {
+export function completeEnvelope(message: SqsMessage, queue: string, received: ReceivedMessage): SqsMessage {
   const context = message.envelope === undefined ? undefined : contextSchema.safeParse(message.envelope).data
   if (context === undefined || !message.body.endsWith('}')) return message
   const { baseUrl, topicArn, copy, redrives } = context
-  const firstQueue = firstQueueOf(queue, delivery)
+  const firstQueue = firstQueueOf(queue, received)
   const { id } = identityOf(
     exchangeNameOf(topicArn.slice(topicArn.lastIndexOf(':') + 1)),
     new Map(redrives).get(firstQueue) ?? firstQueue,
   )
-  const { index, position } = receipt.message
+  const { index, position } = received.receipt.message
   const fields = envelopeText({
     SequenceNumber: copy === undefined ? undefined : topicSequenceNumberOf({ index, position: position - copy }),
     UnsubscribeURL: `${baseUrl}/?Action=Unsubscribe&SubscriptionArn=${topicArn}:${id}`,
@@ -60,9 +56,9 @@ export function completeEnvelope(
   return { ...message, body: `${message.body.slice(0, -1)},${fields.slice(1)}` }
 }
 
-/** Returns the queue to which the message was originally sent or published. For a dead letter this is not `queue`. */
-export function firstQueueOf(queue: string, { deaths }: ReceivedMessage['delivery']): string {
-  return deaths?.find(({ isFirst }) => isFirst)?.queue ?? deaths?.at(-1)?.queue ?? queue
+/** Returns the queue to which the message was originally sent or published. It is now in `queue`. */
+export function firstQueueOf(queue: string, { delivery: { deaths }, receipt }: ReceivedMessage): string {
+  return receipt.movedFrom ?? deaths?.find(({ isFirst }) => isFirst)?.queue ?? deaths?.at(-1)?.queue ?? queue
 }
 
 /**

@@ -24,6 +24,8 @@ interface Extras {
   readonly envelope?: unknown
   /** True if a topic has stored the message once for several queues. Each of them must give it another `MessageId`. */
   readonly isShared?: boolean | undefined
+  /** The `MessageId` that SNS's Publish has returned, by which the query `find` recognizes the message. */
+  readonly publishId?: string | undefined
 }
 
 export interface SqsMessage extends Extras {

@@ -152,7 +152,7 @@ async function settleAll(
   actionOf: (received: ReceivedMessage) => 'release' | 'return',
 ): Promise<void> {
   const settlements = all.map((received) => {
-    const { firstTakenMs, failures, sourceAttempts, ...receipt } = received.receipt
+    const { firstTakenMs, failures, sourceAttempts, movedFrom, ...receipt } = received.receipt
     return { ...receipt, action: actionOf(received) }
   })
   await client.command({ type: 'settleDetached', queue, settlements })
@@ -175,7 +175,7 @@ function messageOf(
     if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
   }
   return {
-    MessageId: idOf(call, queue, delivery, decoded),
+    MessageId: idOf(call, queue, received, decoded),
     ReceiptHandle: receiptHandleOf(receipt),
     MD5OfBody: md5Of(decoded.body),
     Body: decoded.body,
@@ -185,14 +185,10 @@ function messageOf(
   }
 }
 
-/** Returns the `MessageId`. A message keeps its id as a dead letter, and after a move task. */
-function idOf(
-  { client }: Call,
-  queue: string,
-  delivery: ReceivedMessage['delivery'],
-  { isShared }: SqsMessage,
-): string {
-  const digest = isShared ? md5Of(firstQueueOf(queue, delivery)) : undefined
+/** Returns the `MessageId`. A message keeps its id as a dead letter, and after a move or a redrive. */
+function idOf({ client }: Call, queue: string, received: ReceivedMessage, { isShared }: SqsMessage): string {
+  const { delivery } = received
+  const digest = isShared ? md5Of(firstQueueOf(queue, received)) : undefined
   const copy = digest === undefined ? undefined : Number.parseInt(digest.slice(0, 8), 16) % COPY_HASHES
   return messageUuid(client.idPrefix, delivery.session, delivery.sequence, copy)
 }
@@ -202,13 +198,14 @@ function matches(pattern: string, name: string): boolean {
   return pattern.endsWith('.*') && name.startsWith(pattern.slice(0, -2))
 }
 
-function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: ReceivedMessage, decoded: SqsMessage) {
+function systemAttributesOf(call: Call, queue: string, received: ReceivedMessage, decoded: SqsMessage) {
+  const { delivery, receipt } = received
   const { sourceAttempts } = receipt
   const [record] = delivery.deaths ?? []
   const source = sourceAttempts === undefined ? undefined : record
   // As in SQS, a dead letter has its message id as its deduplication id. So a program can send it back within the
   // deduplication interval.
-  const deduplicationId = record === undefined ? decoded.deduplicationId : idOf(call, queue, delivery, decoded)
+  const deduplicationId = record === undefined ? decoded.deduplicationId : idOf(call, queue, received, decoded)
   return {
     SenderId: decoded.sender ?? ACCOUNT,
     SentTimestamp: Math.floor(delivery.wallMs),

@@ -1,6 +1,8 @@
 /** A published message: its validation, and the two forms in which queues get it, raw or in an envelope. */
-import { randomUUID } from 'node:crypto'
+import { randomInt } from 'node:crypto'
+import { publishUuid } from '../../../../wire/model/message-uuid.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 import { map, text, toBase64, type Values } from '../codec/shapes.ts'
 import { type Attributes, attributeValue, checkedAttributes, sizeOf } from '../messages/attributes.ts'
 import { type EnvelopeContext, envelopeText } from '../messages/envelope.ts'
@@ -10,11 +12,12 @@ import { type Call, checkedId, required } from '../operation.ts'
 import { isFifo } from '../queues/names.ts'
 import { messageBytesMaxOf } from './attributes.ts'
 import { isObject } from './conditions.ts'
-import { parseJson } from './filter.ts'
 import { type SignedFields, signatureOf } from './signer.ts'
 import { type Topic, topicArn } from './topic.ts'
 
 const ATTRIBUTES_MAX = 100
+/** The range of the random part of a publish id. It is the largest that `randomInt` supports. */
+const RANDOM_IDS = 2 ** 48 - 1
 
 export const notificationFields = {
   Message: text,
@@ -38,7 +41,7 @@ export interface Notification {
   readonly deduplicationId: string | undefined
 }
 
-export function notificationOf(topic: Topic, input: NotificationInput): Notification {
+export function notificationOf({ client, host }: Call, topic: Topic, input: NotificationInput): Notification {
   const message = required('Message', input.Message)
   const attributes = attributesOf(input)
   const [size, most] = [sizeOf(message, attributes), messageBytesMaxOf(topic)]
@@ -49,7 +52,7 @@ export function notificationOf(topic: Topic, input: NotificationInput): Notifica
     throw invalidParameter('Subject must have 1 to 100 characters, and no line breaks or control characters.')
   }
   return {
-    id: randomUUID(),
+    id: publishUuid(client.idPrefix, host.publicFacts.appliedIndex, randomInt(RANDOM_IDS)),
     body: bodyOf(message, input.MessageStructure),
     subject,
     attributes,
@@ -121,21 +124,22 @@ function requireFifoIds({ protocol }: Topic, input: NotificationInput): void {
 
 export function encodeRaw(
   { user: sender, traceHeader }: Call,
-  { body, attributes, deduplicationId }: Notification,
+  { id: publishId, body, attributes, deduplicationId }: Notification,
   isShared: boolean,
 ): Uint8Array {
-  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, isShared })
+  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, isShared, publishId })
 }
 
 /** Encodes an SNS envelope as a message for the cluster. `body` is the envelope's JSON, from `envelopeOf`. */
 export function encodeEnvelope(
   { user: sender, traceHeader }: Call,
-  { deduplicationId }: Notification,
+  { id: publishId, deduplicationId }: Notification,
   body: string,
   envelope: EnvelopeContext,
   isShared: boolean,
 ): Uint8Array {
-  return encodeSqsMessage({ body, attributes: new Map(), deduplicationId, sender, traceHeader, envelope, isShared })
+  const attributes = new Map()
+  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, envelope, isShared, publishId })
 }
 
 /**

@@ -99,7 +99,7 @@ async function prepare(
   input: NotificationInput,
   budget: Budget,
 ): Promise<PreparedEntry<Values<typeof result>>> {
-  const notification = notificationOf(topic, input)
+  const notification = notificationOf(call, topic, input)
   const { id: MessageId, deduplicationId } = notification
   const recipients = recipientsOf(call, topic, notification, budget)
   // Send the message even if no queue gets it, so that it counts as unroutable and a FIFO topic remembers its id.

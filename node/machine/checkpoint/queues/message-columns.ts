@@ -10,11 +10,12 @@
  *
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
- *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source
+ *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
+ *     movedFrom
  *
- * Each of the nine parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024 and
- * 2048, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1 if
- * a key follows, and then that key. A dead-letter record is:
+ * Each of the ten parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024, 2048
+ * and 4096, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1
+ * if a key follows, and then that key. A dead-letter record is:
  *
  *     queue | reason + flags | attempts | wallMs | error index | error position | count, firstWallMs |
  *     from | to | origin | owner
@@ -49,10 +50,11 @@ export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderInd
 /**
  * Bit flags that say which optional fields of a message's metadata follow in the checkpoint. In this order: original
  * destination, published priority, enqueue time, hop and copy counts, last error, time of the first SQS receive,
- * `movedBackAt`, and the id in the source queue. In the same number, flag 1 marks a dead letter, flag 2 says that a
- * priority or key follows, and the bits 4 and 8 hold the crash count.
+ * `movedBackAt`, the id in the source queue, and `movedFrom`. In the same number, flag 1 marks a dead letter, flag 2
+ * says that a priority or key follows, and the bits 4 and 8 hold the crash count.
  */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
+const MOVED_FROM = 4096
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 
@@ -126,7 +128,7 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source } = metadata
+    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
@@ -143,7 +145,8 @@ export class MessageColumnWriter {
       flag(lastError !== undefined, LAST_ERROR) +
       flag(firstTakenMs !== 0, TAKEN) +
       flag(movedBackAt !== 0, MOVED_BACK) +
-      flag(source !== undefined, SOURCE)
+      flag(source !== undefined, SOURCE) +
+      flag(movedFrom !== undefined, MOVED_FROM)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -170,6 +173,7 @@ export class MessageColumnWriter {
       out.text(source.id)
       out.number(Number(source.keepsKey))
     }
+    if (movedFrom !== undefined) out.text(movedFrom)
   }
 }
 
@@ -261,7 +265,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * SOURCE ||
+      flags >= 2 * MOVED_FROM ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -293,6 +297,7 @@ export class MessageColumnReader {
       firstTakenMs: hasFlag(flags, TAKEN) ? from.number() : 0,
       movedBackAt: hasFlag(flags, MOVED_BACK) ? from.integer() : 0,
       source: hasFlag(flags, SOURCE) ? { id: from.text(), keepsKey: from.flag() } : undefined,
+      movedFrom: hasFlag(flags, MOVED_FROM) ? from.text() : undefined,
     })
   }
 
