@@ -16,6 +16,8 @@ import type { NodeCore } from './core/core.ts'
 const viewPermissions: Readonly<Record<ViewMember, readonly (Permission | 'owner')[]>> = {
   queueInfo: ['queues', 'owner'],
   queueStats: ['queues', 'owner'],
+  isEmpty: ['queues'],
+  needsRenewal: ['queues'],
   sharedQueueNames: ['queues'],
   keepsDeadLetters: ['queues'],
   deadLetterSources: ['queues'],
@@ -67,7 +69,8 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
   }
 }
 
-export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: number): SessionView {
+export function sessionViewOf({ gateway, replica }: NodeCore, id: number): SessionView {
+  const { machine } = replica
   const { queues, streams, routing, consumerGroups } = machine
   const { reads } = gateway
   const allows = (member: ViewMember, name: string) => {
@@ -113,6 +116,8 @@ export function sessionViewOf({ gateway, replica: { machine } }: NodeCore, id: n
     allows,
     queueInfo: lookup('queueInfo', queues.info),
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
+    isEmpty: lookup('isEmpty', (name) => queues.isEmptyAt(name, replica.wallNow())),
+    needsRenewal: lookup('needsRenewal', (name) => queues.needsRenewal(name, replica.wallNow())),
     sharedQueueNames: async (prefix) => {
       // The names are collected in a set, since the scan returns a queue twice if it is deleted and created again
       // meanwhile.

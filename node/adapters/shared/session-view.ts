@@ -61,6 +61,13 @@ export interface SessionView {
   queueInfo(name: string): (QueueSettings & { readonly ready: number }) | undefined
   /** Returns a queue's statistics. This takes longer than `queueInfo`, since it counts the consumers. */
   queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
+  /** Whether the queue has no ready message, and no timer is due that could make one ready. */
+  isEmpty(queue: string): boolean | undefined
+  /**
+   * Whether the next poll of the queue must go through the log, to renew the queue's `expiresMs`. While this is false,
+   * an adapter may answer an empty poll from the replica, after `cluster.catchUp`.
+   */
+  needsRenewal(queue: string): boolean | undefined
   /** The queues that are not exclusive, and whose names begin with the prefix. */
   sharedQueueNames(prefix: string): Promise<string[]>
   /** Whether the queue receives the dead letters of other queues. `deadLetterSources` returns those queues' names. */

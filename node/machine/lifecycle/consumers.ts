@@ -14,7 +14,7 @@ import { suspend } from '../delivery/suspension.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import { type Channel, Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
-import { countUse } from './queue-expiry.ts'
+import { countPoll, countUse } from './queue-expiry.ts'
 import { deleteQueue } from './queues.ts'
 
 const NOTHING: Ranges = []
@@ -114,7 +114,8 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
   }
   if (channel !== undefined) useChannel(state, channel)
   startReturn(state, consumer, NOTHING, loss)
-  countUse(state, queue)
+  if (consumer.isSqsReceive) countPoll(state, queue)
+  else countUse(state, queue)
   if (!queue.durable && !loss.keepsQueue && consumer.wait === undefined && queue.consumers.size === queue.receives) {
     deleteQueue(state, queue)
   }

@@ -8,13 +8,35 @@ import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { idleListKeptMs, makePermanent } from '../delivery/transient.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
+/** The margin with which a poll renews a queue: a tenth of its idle time, but at most a second. */
+const POLL_MARGIN_DIVISOR = 10
+const POLL_MARGIN_MS_MAX = 1_000
+
+/** How long the queue may be unused. Undefined if it never expires. */
+export function idleMsMaxOf(state: State, queue: Queue): number | undefined {
+  const setting = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
+  return queue.name === DEAD_LETTERS ? undefined : (setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined))
+}
+
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */
 export function countUse(state: State, queue: Queue): void {
-  const setting = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
-  const expiresMs = setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined)
-  const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS
-  if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.idleExpiry)
-  else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)
+  restartTimer(state, queue, false)
+}
+
+/**
+ * Like `countUse`, for a poll, but it adds a margin to the timer. Further polls within that margin need not renew the
+ * queue, so a node can answer them without a log entry (queries/polls.ts). The queue never expires early because of
+ * that, even if the node fails.
+ */
+export function countPoll(state: State, queue: Queue): void {
+  restartTimer(state, queue, state.rules.pollsRenewAhead)
+}
+
+function restartTimer(state: State, queue: Queue, hasMargin: boolean): void {
+  const idleMs = idleMsMaxOf(state, queue)
+  if (idleMs === undefined || queue.consumers.size > 0 || queue.deleted) return state.timers.stop(queue.idleExpiry)
+  const marginMs = hasMargin ? Math.min(Math.floor(idleMs / POLL_MARGIN_DIVISOR), POLL_MARGIN_MS_MAX) : 0
+  state.timers.set(queue.idleExpiry, state.timeMs + marginMs + idleMs)
 }
 
 /**

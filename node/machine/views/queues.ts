@@ -7,6 +7,7 @@ import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
 import { listCopies } from '../queries/list.ts'
 import { type DeadLetterFilter, peek } from '../queries/peek.ts'
+import { isEmptyAt, needsRenewal } from '../queries/polls.ts'
 import { QueueView } from '../queries/queue-view.ts'
 import { entriesOf, locateCopies } from '../queries/queued-messages.ts'
 import { queueInfoOf, statsOf, statsWithoutBindingsOf } from '../queries/stats.ts'
@@ -19,6 +20,8 @@ export class QueuesView extends View {
   readonly info = this.#byName(queueInfoOf)
   readonly stats = this.#byName(statsOf)
   readonly statsWithoutBindings = this.#byName(statsWithoutBindingsOf)
+  readonly isEmptyAt = this.#byName(isEmptyAt)
+  readonly needsRenewal = this.#byName(needsRenewal)
   readonly consumers = this.#byName(consumersOf)
   /** The session that the queue is exclusive to. */
   readonly ownerOf = this.#byName((_, queue) => queue.owner?.id)

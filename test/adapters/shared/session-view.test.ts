@@ -103,6 +103,8 @@ const isRead = (reading: Promise<unknown>) =>
 const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolean>> = {
   queueInfo: (view) => view.queueInfo('shop.jobs') !== undefined,
   queueStats: (view) => view.queueStats('shop.jobs') !== undefined,
+  isEmpty: (view) => view.isEmpty('shop.jobs') !== undefined,
+  needsRenewal: (view) => view.needsRenewal('shop.jobs') !== undefined,
   sharedQueueNames: async (view) => (await view.sharedQueueNames('')).includes('shop.jobs'),
   keepsDeadLetters: (view) => view.keepsDeadLetters('shop.failed') === true,
   deadLetterSources: async (view) => (await view.deadLetterSources('shop.failed')).length > 0,

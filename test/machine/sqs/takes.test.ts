@@ -1,6 +1,8 @@
 /** What a take gets: batches of a key, and the same deliveries again when it is repeated. */
+
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
+import { WALL_AHEAD_MS } from '../support/frames.ts'
 import { deliveriesOf, receivedOf, resultOf, typesOf } from '../support/world.ts'
 import { numbersOf, receiptsOf, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
 
@@ -53,10 +55,10 @@ describe('a take with batchesKeys', () => {
 })
 
 describe('a take that waits', () => {
-  it('keeps its queue from expiring, and the idle time counts from its end', () => {
+  it('keeps its queue from expiring, and the idle time counts from its end, with a margin', () => {
     const { world, take } = takeScene({ expiresMs: 1000 })
     take({ waitMs: 5000 })
-    const exists = [5000, 999, 1].map((ms) => world.advance(ms) && world.machine.queues.stats('q') !== undefined)
+    const exists = [5000, 1099, 1].map((ms) => world.advance(ms) && world.machine.queues.stats('q') !== undefined)
     expect(exists).toEqual([true, true, false])
   })
 
@@ -105,5 +107,31 @@ describe('a take that repeats a requestId', () => {
     const latest = take(options)
     settle('ack', [second!])
     expect([numbersOf(latest), take(options)]).toEqual([[2], latest])
+  })
+})
+
+describe('a poll without a log entry', () => {
+  it.each([
+    [2000, 200],
+    [60_000, 1000],
+  ])('is allowed while a queue with expiresMs %i outlasts it by that long: %i ms', (expiresMs, marginMs) => {
+    const { world, take } = takeScene({ expiresMs })
+    const needsRenewal = (afterMs: number) =>
+      world.machine.queues.needsRenewal('q', world.timeMs + WALL_AHEAD_MS + afterMs)
+    expect(needsRenewal(0)).toBe(true)
+    take()
+    // The last two stand for a node whose clock is slightly behind, and for a clock that was set back.
+    expect([0, marginMs - 1, marginMs, -5, -5000].map(needsRenewal)).toEqual([false, false, true, false, true])
+  })
+
+  it('is not allowed once a delay or a visibility timeout has ended, although no entry has said so yet', () => {
+    const { world, send, take } = takeScene()
+    const isEmpty = (afterMs: number) => world.machine.queues.isEmptyAt('q', world.timeMs + WALL_AHEAD_MS + afterMs)
+    send('q', { delayMs: 100 })
+    expect([0, 90, 100].map(isEmpty)).toEqual([true, true, false])
+    world.advance(100)
+    expect(isEmpty(0)).toBe(false)
+    take({ visibilityTimeoutMs: 500 })
+    expect([0, 490, 500].map(isEmpty)).toEqual([true, true, false])
   })
 })

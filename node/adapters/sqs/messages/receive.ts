@@ -67,6 +67,10 @@ export const receiveMessage = operation({
         requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
       }),
     }
+    if (mayAnswerLocally(call, options)) {
+      await call.host.cluster.catchUp()
+      if (mayAnswerLocally(call, options)) return {}
+    }
     const all = await receiveDeliverable(call, options).catch((error) => explain(call, queue.name, error))
     if (all.length > 0) call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
@@ -74,6 +78,15 @@ export const receiveMessage = operation({
     return { Messages: Messages.length > 0 ? Messages : undefined }
   },
 })
+
+/**
+ * Whether the replica shows that the receive would get nothing and change nothing, so that it needs no log entry. A
+ * receive with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
+ */
+function mayAnswerLocally({ view }: Call, { queue, waitMs, requestId }: SqsReceiveOptions): boolean {
+  if (waitMs > 0 || requestId || !view.isEmpty(queue)) return false
+  return view.needsRenewal(queue) === false && view.queueInfo(queue)?.exclusive === false
+}
 
 /**
  * Throws the precise error for a failed receive. The cluster cancels a long poll if the queue is deleted, and also if

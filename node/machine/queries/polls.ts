@@ -1,0 +1,40 @@
+/**
+ * Tells a node whether it may answer a poll from its replica, without a log entry. Machine time stands still between
+ * entries, so these queries take the cluster's present wall-clock time, `clockMs`.
+ */
+import { idleMsMaxOf } from '../lifecycle/queue-expiry.ts'
+import type { Queue, State } from '../state/state.ts'
+import { readyIn } from './groups.ts'
+
+/**
+ * The nodes' estimates of the cluster's clock differ slightly. If this node's is further behind the last entry, the
+ * clock was set back, and the time since that entry is unknown.
+ */
+const CLOCK_ERROR_MS_MAX = 50
+
+/** Whether a poll of the queue must go through the log now, or else the queue could expire too soon after it. */
+export function needsRenewal(state: State, queue: Queue, clockMs: number): boolean {
+  const idleMs = idleMsMaxOf(state, queue)
+  // A stopped timer has the time infinity. It restarts when whatever keeps the queue has ended.
+  return idleMs !== undefined && queue.idleExpiry.atMs < machineTimeAt(state, clockMs) + idleMs
+}
+
+/**
+ * Whether a log entry would find no ready message in the queue now. False while any timer or deferred work is due,
+ * since it might make one ready.
+ */
+export function isEmptyAt(state: State, queue: Queue, clockMs: number): boolean {
+  if (readyIn(queue) > 0 || state.work.size > 0) return false
+  const { timers, clockTimers } = state
+  const [timerMs, scheduledMs] = [timers.first?.atMs, clockTimers.first?.atMs]
+  return (timerMs === undefined || timerMs > machineTimeAt(state, clockMs)) && (scheduledMs ?? Infinity) > clockMs + 1
+}
+
+/**
+ * Returns the machine time that an entry would get now, or infinity if that is unknown. Wall-clock times are whole
+ * milliseconds, so up to one more may have passed.
+ */
+function machineTimeAt(state: State, clockMs: number): number {
+  const elapsedMs = clockMs - state.clockMs
+  return elapsedMs < -CLOCK_ERROR_MS_MAX ? Number.POSITIVE_INFINITY : state.timeMs + Math.max(0, elapsedMs) + 1
+}
