@@ -59,7 +59,7 @@ it('A user with unread responses is throttled and loses no message, and other us
   }
   expect(await ofBob.receive()).toHaveLength(1)
   socket.resume()
-  const [message] = await eventually(() => ofAnn.receive())
+  const message = await eventually(async () => (await ofAnn.receive())[0])
   expect(message!.Attributes!.ApproximateReceiveCount).toBe('1')
 })
 

@@ -14,8 +14,8 @@ import { completeEnvelope, firstQueueOf } from './envelope.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
 import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
+import { MESSAGES_MAX, settleAll, type TakeOptions, take } from './take.ts'
 
-const MESSAGES_MAX = 10
 /**
  * If this many receives in a row find only messages for the dead-letter queue, and the wait is over, the call returns
  * no messages.
@@ -26,8 +26,6 @@ const RECEIVES_MAX = 100
  * messages or to undo the receive, since a timeout would count toward `maxReceiveCount`.
  */
 const HELD_MS_MIN = 1_000
-
-type SqsReceiveOptions = Parameters<Call['client']['sqsReceive']>[0]
 
 const message = structure({
   MessageId: text,
@@ -67,10 +65,6 @@ export const receiveMessage = operation({
         requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
       }),
     }
-    if (mayAnswerLocally(call, options)) {
-      await call.host.cluster.catchUp()
-      if (mayAnswerLocally(call, options)) return {}
-    }
     const all = await receiveDeliverable(call, options).catch((error) => explain(call, queue.name, error))
     if (all.length > 0) call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
@@ -78,15 +72,6 @@ export const receiveMessage = operation({
     return { Messages: Messages.length > 0 ? Messages : undefined }
   },
 })
-
-/**
- * Whether the replica shows that the receive would get nothing and change nothing, so that it needs no log entry. A
- * receive with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
- */
-function mayAnswerLocally({ view }: Call, { queue, waitMs, requestId }: SqsReceiveOptions): boolean {
-  if (waitMs > 0 || requestId || !view.isEmpty(queue)) return false
-  return view.needsRenewal(queue) === false && view.queueInfo(queue)?.exclusive === false
-}
 
 /**
  * Throws the precise error for a failed receive. The cluster cancels a long poll if the queue is deleted, and also if
@@ -106,12 +91,12 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
  * of its message group. It is released, which makes it a dead letter. The rest of its batch goes back to the queue, so
  * that the caller gets the result of one whole receive, which a retry can repeat.
  */
-async function receiveDeliverable(call: Call, options: SqsReceiveOptions): Promise<ReceivedMessage[]> {
+async function receiveDeliverable(call: Call, options: TakeOptions): Promise<ReceivedMessage[]> {
   const { queue } = options
   const visibilityTimeoutMs = options.visibilityTimeoutMs || HELD_MS_MIN
   const endMs = performance.now() + options.waitMs
   for (let receives = 1, { waitMs } = options; ; receives++) {
-    const all = await call.client.sqsReceive({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
+    const all = await take(call, { ...options, waitMs, visibilityTimeoutMs })
     const exhausted = exhaustedAmong(call, options, all)
     if (exhausted.size === 0) return all
     await settleAll(call, queue, all, (received) => (exhausted.has(received) ? 'release' : 'return'))
@@ -126,7 +111,7 @@ async function receiveDeliverable(call: Call, options: SqsReceiveOptions): Promi
  */
 function exhaustedAmong(
   { view }: Call,
-  { queue, batchesKeys }: SqsReceiveOptions,
+  { queue, batchesKeys }: TakeOptions,
   all: readonly ReceivedMessage[],
 ): Set<ReceivedMessage> {
   const { deadLetter, maxAttempts } = view.queueInfo(queue) ?? {}
@@ -147,7 +132,7 @@ function exhaustedAmong(
  */
 async function finish(
   call: Call,
-  options: SqsReceiveOptions,
+  options: TakeOptions,
   all: readonly ReceivedMessage[],
   isSent: boolean,
 ): Promise<void> {
@@ -156,19 +141,6 @@ async function finish(
   // A receive with a request id is not undone: another call with that id may have got these deliveries, and the
   // caller's retry will get them. The result is not awaited, so that the memory of the response is freed at once.
   else if (!isSent && !options.requestId) void end('return')
-}
-
-async function settleAll(
-  { client }: Call,
-  queue: string,
-  all: readonly ReceivedMessage[],
-  actionOf: (received: ReceivedMessage) => 'release' | 'return',
-): Promise<void> {
-  const settlements = all.map((received) => {
-    const { firstTakenMs, failures, sourceAttempts, movedFrom, ...receipt } = received.receipt
-    return { ...receipt, action: actionOf(received) }
-  })
-  await client.command({ type: 'settleDetached', queue, settlements })
 }
 
 function messageOf(

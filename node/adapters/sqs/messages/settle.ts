@@ -1,4 +1,5 @@
 /** Operations on received messages: deletions and changes of visibility. */
+import { limits } from '../../../../wire/limits.ts'
 import { type DetachedSettlement, Unsettled } from '../../../../wire/model/detached.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
@@ -6,6 +7,7 @@ import { type Fields, integer, list, structure, text, type Values } from '../cod
 import { type Call, inRange, type Operation, operation, required } from '../operation.ts'
 import { VISIBILITY_SECONDS_MAX } from '../queues/attributes.ts'
 import { isFifo, queueAt } from '../queues/names.ts'
+import { Merger } from './merger.ts'
 import { receiptOf } from './receipt-handle.ts'
 
 const deletion = { ReceiptHandle: text }
@@ -45,8 +47,22 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
   throw new AwsError('MessageNotInflight', 'The visibility timeout of this receipt handle has ended.')
 }
 
-function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]) {
-  return client.command({ type: 'settleDetached', queue, settlements })
+/** For each settlement of a call, the reason why it had no effect, or undefined. */
+type Problems = Readonly<Record<number, unknown>>
+
+const deletions = new Merger<readonly DetachedSettlement[], Problems>(limits.namedMessagesMax)
+
+/**
+ * Concurrent deletions from a standard queue share a command. One caller cannot make it fail for the others, since the
+ * cluster accepts every receipt that `receiptOf` does, and reports a problem for each.
+ */
+function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]): Promise<Problems> {
+  if (settlements[0]!.action !== 'ackLate') return client.command({ type: 'settleDetached', queue, settlements })
+  return deletions.add(client, queue, settlements, settlements.length, async (calls) => {
+    const problems = await client.command({ type: 'settleDetached', queue, settlements: calls.flat() })
+    let index = 0
+    return calls.map((own) => own.map(() => problems[index++]))
+  })
 }
 
 /**

@@ -1,0 +1,57 @@
+/**
+ * Merges the calls of one event-loop turn into fewer commands. Every node decodes and applies each command, and that
+ * costs much more than a further message in it.
+ */
+import { systemClock } from '../../../base/clock.ts'
+
+/** Sends one command for the items, and returns a result for each, in their order. */
+type Send<Item, Result> = (items: readonly Item[]) => Promise<readonly Result[]>
+
+interface Group<Item, Result> {
+  readonly items: Item[]
+  readonly results: Promise<readonly Result[]>
+  size: number
+}
+
+export class Merger<Item, Result> {
+  readonly #sizeMax: number
+  /** The groups that are not sent yet, by owner and key. */
+  readonly #open = new WeakMap<object, Map<string, Group<Item, Result>>>()
+
+  /** `sizeMax` limits the total size of the items in one command. */
+  constructor(sizeMax: number) {
+    this.#sizeMax = sizeMax
+  }
+
+  /**
+   * Resolves with the item's result, or rejects with the error of its command. Items share a command only if they have
+   * the same `owner` and `key`. The command is sent by the `send` of its first item.
+   */
+  async add(owner: object, key: string, item: Item, size: number, send: Send<Item, Result>): Promise<Result> {
+    const groups = this.#groupsOf(owner)
+    let group = groups.get(key)
+    if (group === undefined || group.size + size > this.#sizeMax) {
+      const items: Item[] = []
+      const results = new Promise<readonly Result[]>((resolve) =>
+        systemClock.defer(() => {
+          if (groups.get(key)?.items === items) groups.delete(key)
+          resolve(send(items))
+        }),
+      )
+      group = { items, results, size: 0 }
+      groups.set(key, group)
+    }
+    group.size += size
+    const index = group.items.push(item) - 1
+    return (await group.results)[index]!
+  }
+
+  #groupsOf(owner: object): Map<string, Group<Item, Result>> {
+    let groups = this.#open.get(owner)
+    if (groups === undefined) {
+      groups = new Map()
+      this.#open.set(owner, groups)
+    }
+    return groups
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Gets the messages for one ReceiveMessage from the cluster, with as few commands `take` as possible: none if the queue
+ * is empty, and a shared one for concurrent calls on a standard queue.
+ */
+import type { ReceivedMessage } from '../../../../client/raw/index.ts'
+import type { Call } from '../operation.ts'
+import { Merger } from './merger.ts'
+
+export type TakeOptions = Parameters<Call['client']['sqsReceive']>[0]
+
+/**
+ * The most messages of a ReceiveMessage, and of a shared take. The state machine does not index larger takes for late
+ * deletes (`INDEXED_RECEIVE_MAX`).
+ */
+export const MESSAGES_MAX = 10
+
+/** A shared take does not wait, and no single caller may cancel it. */
+const NEVER_ABORTED = new AbortController().signal
+
+/** A caller's share of a take. Undefined if the other callers got all messages, so that the queue may have more. */
+type Share = ReceivedMessage[] | undefined
+
+const takes = new Merger<number, Share>(MESSAGES_MAX)
+
+/** Resolves without messages if the caller is gone. Those that it was given go back to the queue, as in `sqsReceive`. */
+export async function take(call: Call, options: TakeOptions): Promise<ReceivedMessage[]> {
+  const { client, host, signal } = call
+  const { queue, max, visibilityTimeoutMs, waitMs } = options
+  if (findsNothing(call, options)) {
+    await host.cluster.catchUp()
+    if (findsNothing(call, options)) return []
+  }
+  if (!mayShare(call, options)) return await client.sqsReceive(options, signal)
+  const share = await takes.add(client, `${visibilityTimeoutMs} ${queue}`, max, max, async (wanted) => {
+    const total = wanted.reduce((sum, each) => sum + each)
+    const all = await client.sqsReceive({ queue, max: total, waitMs: 0, visibilityTimeoutMs }, NEVER_ABORTED)
+    return sharesOf(all, wanted)
+  })
+  if (signal.aborted) {
+    // If this command fails, the messages come back at their deadline.
+    if (share?.length) void settleAll(call, queue, share, () => 'return').catch(() => {})
+    return []
+  }
+  // A short take does not prove that the queue is empty. For example, a possible poison message is delivered alone.
+  const isFinal = share !== undefined && (share.length > 0 || waitMs === 0)
+  return isFinal ? share : await client.sqsReceive(options, signal)
+}
+
+/**
+ * Whether the replica shows that the take would get nothing and change nothing, so that it needs no log entry. A take
+ * with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
+ */
+function findsNothing({ view }: Call, { queue, waitMs, requestId }: TakeOptions): boolean {
+  if (waitMs > 0 || requestId || !view.isEmpty(queue)) return false
+  return view.needsRenewal(queue) === false && view.queueInfo(queue)?.exclusive === false
+}
+
+/**
+ * Whether the call may share a take with others. The callers of one take count as one consumer, which would break the
+ * order of a FIFO queue, and `singleActive`. A long poll shares a take only if it is unlikely to wait.
+ */
+function mayShare({ view }: Call, { queue, max, waitMs, batchesKeys }: TakeOptions): boolean {
+  if (batchesKeys || max === MESSAGES_MAX) return false
+  const info = view.queueInfo(queue)
+  return info !== undefined && info.singleActive !== true && (waitMs === 0 || info.ready > 0)
+}
+
+/** Divides the messages of a take among its callers, in the order of their calls. */
+function sharesOf(all: ReceivedMessage[], wanted: readonly number[]): Share[] {
+  const isEmpty = all.length === 0
+  return wanted.map((max) => (all.length > 0 || isEmpty ? all.splice(0, max) : undefined))
+}
+
+export async function settleAll(
+  { client }: Call,
+  queue: string,
+  all: readonly ReceivedMessage[],
+  actionOf: (received: ReceivedMessage) => 'release' | 'return',
+): Promise<void> {
+  const settlements = all.map((received) => {
+    const { queue: id, consumer, delivery, attempt, message } = received.receipt
+    return { queue: id, consumer, delivery, attempt, message, action: actionOf(received) }
+  })
+  await client.command({ type: 'settleDetached', queue, settlements })
+}
