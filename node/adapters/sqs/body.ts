@@ -12,6 +12,19 @@ export const BODY_BYTES_MAX = 6 * 1024 * 1024 + 256 * 1024
 const SMALL_BYTES_MAX = 64 * 1024
 const READ_TIMEOUT_MS = 60_000
 
+/**
+ * Returns a small body that has arrived with its headers, as most do. It needs no timer, no listeners and no share of
+ * the memory budget. Returns undefined for any other body, which `withBody` must read.
+ */
+export function arrivedBody(request: IncomingMessage): Buffer | undefined {
+  const size = request.readableLength
+  if (size === 0 || size > SMALL_BYTES_MAX || size !== Number(request.headers['content-length'])) return undefined
+  const body: Buffer = request.read(size)
+  // The stream must still reach its end, or the connection would keep the request in memory.
+  request.resume()
+  return body
+}
+
 /** Reads the body and calls `use` with it. The body counts toward the memory budget until `use` has finished. */
 export async function withBody<T>(
   request: IncomingMessage,

@@ -5,7 +5,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import type { TLSSocket } from 'node:tls'
 import { MeshError } from '../../../wire/errors.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
-import { withBody } from './body.ts'
+import { arrivedBody, withBody } from './body.ts'
 import type { ClientPool } from './clients.ts'
 import { AwsError, quoted } from './codec/errors.ts'
 import { parseForm, readForm } from './codec/form.ts'
@@ -67,7 +67,9 @@ export class PendingRequest {
         return this.#response(200, certificate, { 'content-type': 'application/x-pem-file' })
       }
       const caller = await callerOf(host, this.#request)
-      return this.#response(200, await withBody(this.#request, host.largeBodies, (body) => this.#run(caller, body)))
+      const run = (body: Buffer) => this.#run(caller, body)
+      const arrived = arrivedBody(this.#request)
+      return this.#response(200, await (arrived ? run(arrived) : withBody(this.#request, host.largeBodies, run)))
     } catch (thrown) {
       const known = services[this.#service].errorOf(thrown)
       if (known === undefined) this.#context.logFault(thrown)
@@ -75,18 +77,20 @@ export class PendingRequest {
     }
   }
 
-  async #run(caller: Caller, body: Buffer): Promise<string> {
+  #run(caller: Caller, body: Buffer): Promise<string> {
     caller.verify(body)
     if (!isUtf8(body)) throw new AwsError('SerializationException', 'The body of the request is not UTF-8.')
-    const [path = '/', query] = this.#request.url!.split(/\?(.*)/s, 2)
+    const url = this.#request.url!
+    const queryAt = url.indexOf('?')
+    const path = queryAt < 0 ? url : url.slice(0, queryAt)
     if (this.#target !== undefined) {
       const operation = this.#operation(
         this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target,
       )
       const input = readJson(body.toString(), operation.input)
-      return await this.#call(caller, path, operation, input, (result) => writeJson(result, operation.output ?? {}))
+      return this.#call(caller, path, operation, input, (result) => writeJson(result, operation.output ?? {}))
     }
-    const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
+    const form = parseForm(queryAt < 0 ? body.toString() : `${url.slice(queryAt + 1)}&${body}`)
     const action = form.children.get('Action')?.value
     if (!action && this.#request.method === 'GET') {
       // As in SQS, this error is XML, whatever the `Accept` header says.
@@ -100,7 +104,7 @@ export class PendingRequest {
       this.#type === XML_TYPE
         ? writeXml(this.#service, action, result, operation.output, this.#id)
         : writeQueryJson(action, result, operation.output, this.#id)
-    return await this.#call(caller, path, operation, readForm(form, operation.input), encode)
+    return this.#call(caller, path, operation, readForm(form, operation.input), encode)
   }
 
   #operation(action: string): Operation {

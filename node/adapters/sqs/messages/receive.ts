@@ -66,10 +66,10 @@ export const receiveMessage = operation({
       }),
     }
     const all = await receiveDeliverable(call, options).catch((error) => explain(call, queue.name, error))
-    if (all.length > 0) call.beforeResponse = (isSent) => finish(call, options, all, isSent)
+    if (all.length === 0) return {}
+    call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
-    const Messages = all.map((received) => messageOf(call, queue.name, received, system, MessageAttributeNames))
-    return { Messages: Messages.length > 0 ? Messages : undefined }
+    return { Messages: all.map((received) => messageOf(call, queue.name, received, system, MessageAttributeNames)) }
   },
 })
 
@@ -114,8 +114,9 @@ function exhaustedAmong(
   { queue, batchesKeys }: TakeOptions,
   all: readonly ReceivedMessage[],
 ): Set<ReceivedMessage> {
-  const { deadLetter, maxAttempts } = view.queueInfo(queue) ?? {}
   const exhausted = new Set<ReceivedMessage>()
+  if (all.every(({ receipt }) => receipt.failures === 0)) return exhausted
+  const { deadLetter, maxAttempts } = view.queueInfo(queue) ?? {}
   if (typeof deadLetter !== 'string' || maxAttempts === undefined) return exhausted
   const liveGroups = new Set<string | undefined>()
   for (const received of all) {

@@ -7,6 +7,7 @@ import type { Call } from '../operation.ts'
 import { Merger } from './merger.ts'
 
 export type TakeOptions = Parameters<Call['client']['sqsReceive']>[0]
+type QueueInfo = ReturnType<Call['view']['queueInfo']>
 
 /**
  * The most messages of a ReceiveMessage, and of a shared take. The state machine does not index larger takes for late
@@ -26,11 +27,12 @@ const takes = new Merger<number, Share>(MESSAGES_MAX)
 export async function take(call: Call, options: TakeOptions): Promise<ReceivedMessage[]> {
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
-  if (findsNothing(call, options)) {
+  const info = call.view.queueInfo(queue)
+  if (findsNothing(call, options, info)) {
     await host.cluster.catchUp()
-    if (findsNothing(call, options)) return []
+    if (findsNothing(call, options, call.view.queueInfo(queue))) return []
   }
-  if (!mayShare(call, options)) return await client.sqsReceive(options, signal)
+  if (!mayShare(options, info)) return await client.sqsReceive(options, signal)
   const share = await takes.add(client, `${visibilityTimeoutMs} ${queue}`, max, max, async (wanted) => {
     const total = wanted.reduce((sum, each) => sum + each)
     const all = await client.sqsReceive({ queue, max: total, waitMs: 0, visibilityTimeoutMs }, NEVER_ABORTED)
@@ -50,19 +52,18 @@ export async function take(call: Call, options: TakeOptions): Promise<ReceivedMe
  * Whether the replica shows that the take would get nothing and change nothing, so that it needs no log entry. A take
  * with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
  */
-function findsNothing({ view }: Call, { queue, waitMs, requestId }: TakeOptions): boolean {
-  if (waitMs > 0 || requestId || !view.isEmpty(queue)) return false
-  return view.needsRenewal(queue) === false && view.queueInfo(queue)?.exclusive === false
+function findsNothing({ view }: Call, { queue, waitMs, requestId }: TakeOptions, info: QueueInfo): boolean {
+  if (waitMs > 0 || requestId || info?.ready !== 0 || info.exclusive) return false
+  return view.isEmpty(queue) === true && view.needsRenewal(queue) === false
 }
 
 /**
  * Whether the call may share a take with others. The callers of one take count as one consumer, which would break the
  * order of a FIFO queue, and `singleActive`. A long poll shares a take only if it is unlikely to wait.
  */
-function mayShare({ view }: Call, { queue, max, waitMs, batchesKeys }: TakeOptions): boolean {
-  if (batchesKeys || max === MESSAGES_MAX) return false
-  const info = view.queueInfo(queue)
-  return info !== undefined && info.singleActive !== true && (waitMs === 0 || info.ready > 0)
+function mayShare({ max, waitMs, batchesKeys }: TakeOptions, info: QueueInfo): boolean {
+  if (batchesKeys || max === MESSAGES_MAX || info === undefined) return false
+  return info.singleActive !== true && (waitMs === 0 || info.ready > 0)
 }
 
 /** Divides the messages of a take among its callers, in the order of their calls. */
