@@ -5,20 +5,21 @@
  * |-----------------|----------------------------------------------------------------------------------|
  * | `budgetSeconds` | the usual duration on two cores in `npm run check`. Exceeding it is not an error |
  * | `isRequired`    | a failure aborts the run                                                         |
- * | `lane`          | when the stage runs (see below). Default: `last`                                 |
+ * | `lane`          | when the stage runs (see below). Default: `urgent`                               |
  * | `hasTests`      | the stage writes a vitest report                                                 |
  * | `repeatOn`      | an exit code that causes one retry                                               |
  *
  * The stages of a lane run one after another.
  *
- * | Lane         | When it runs                   | Its stages                                                           |
- * |--------------|--------------------------------|----------------------------------------------------------------------|
- * | `first`      | alone                          | are required                                                         |
- * | `computing`  | after `first`                  | use both cores                                                       |
- * | `processes`  | after `computing`              | often wait for timers and sockets                                    |
- * | `beside`     | concurrently with `processes`  | need about one core, and leave the default ports (7101 to 7103) free |
- * | `last`       | after `processes` and `beside` | need prompt CPU time, as fault runs do, or the default ports         |
- * | `background` | after `first`, at low priority | only compute, so they use the CPU time that the others leave         |
+ * | Lane         | When it runs                      | Its stages                                                           |
+ * |--------------|-----------------------------------|----------------------------------------------------------------------|
+ * | `first`      | alone                             | are required                                                         |
+ * | `computing`  | after `first`                     | use both cores                                                       |
+ * | `urgent`     | after `computing`                 | need prompt CPU time, as fault runs do, or the default ports         |
+ * | `filling`    | with `urgent`, at low priority    | only compute, and use the CPU time that `urgent` leaves              |
+ * | `processes`  | after `urgent` and `filling`      | often wait for timers and sockets                                    |
+ * | `beside`     | with `processes`                  | need about one core, and leave the default ports (7101 to 7103) free |
+ * | `background` | after `first`, at lowest priority | only compute and have no timeouts, so they use any idle CPU time     |
  */
 
 /** The README's line for the tests. CI runs its two commands, with lint and types between them. */
@@ -56,20 +57,14 @@ export function stagesOf(isFull) {
     { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, lane: 'first' },
     { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
     { name: 'test', command: TEST, budgetSeconds: 85, lane: 'computing', hasTests: true },
-    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 140, lane: 'computing', hasTests: true },
-    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 450, lane: 'processes', hasTests: true },
     {
-      name: 'programs',
-      command: withPrograms('npm run test:programs'),
-      budgetSeconds: 100,
-      lane: 'beside',
+      name: 'scale',
+      command: 'npm run test:scale',
+      budgetSeconds: 190,
+      // With all their runs, these tests could reach their timeouts at low priority.
+      lane: isFull ? 'computing' : 'filling',
       hasTests: true,
     },
-    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 40, lane: 'beside' },
-    { name: 'examples', command: 'npm run examples', budgetSeconds: 40, lane: 'beside' },
-    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
-    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
-    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 90, lane: 'beside' },
     { name: 'dashboard', command: withPrograms('npm run test:dashboard'), budgetSeconds: 70, hasTests: true },
     { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
     faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
@@ -100,6 +95,19 @@ export function stagesOf(isFull) {
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
+    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 450, lane: 'processes', hasTests: true },
+    {
+      name: 'programs',
+      command: withPrograms('npm run test:programs'),
+      budgetSeconds: 100,
+      lane: 'beside',
+      hasTests: true,
+    },
+    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 40, lane: 'beside' },
+    { name: 'examples', command: 'npm run examples', budgetSeconds: 40, lane: 'beside' },
+    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
+    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
+    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 90, lane: 'beside' },
     // The minimum coverage applies only to runs with all seeds.
     { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, lane: 'background' },
     { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, lane: 'background' },

@@ -22,8 +22,8 @@ const HANG_FACTOR = 10
 const HANG_SECONDS_MIN = 10 * 60
 /** The same limit for a stage without a budget. */
 const HANG_SECONDS_UNBUDGETED = 60 * 60
-/** The nice value of background stages. */
-const LOW_PRIORITY = 15
+/** The nice values of the lanes that run at low priority. */
+const NICE_BY_LANE = { filling: 10, background: 19 }
 
 const root = path.resolve(import.meta.dirname, '..')
 const args = process.argv.slice(2)
@@ -53,9 +53,9 @@ let abortedBy
 const first = await runLane('first')
 const background = runLane('background')
 const computing = await runLane('computing')
-const concurrent = await Promise.all([runLane('processes'), runLane('beside')])
-const last = await runLane('last')
-process.exitCode = summarise([...first, ...computing, ...concurrent.flat(), ...last, ...(await background)])
+const urgent = await runLanes('urgent', 'filling')
+const processes = await runLanes('processes', 'beside')
+process.exitCode = summarise([...first, ...computing, ...urgent, ...processes, ...(await background)])
 rmSync(scratch, { recursive: true, force: true })
 
 /** Selects stages by name, or all of them. Budgets do not apply to the full check. */
@@ -75,10 +75,15 @@ function fail(reason) {
   process.exit(1)
 }
 
+/** Runs lanes concurrently. */
+async function runLanes(...names) {
+  return (await Promise.all(names.map(runLane))).flat()
+}
+
 /** Runs the stages of a lane one after another. Those that cannot run count as failed. */
 async function runLane(name) {
   const all = []
-  for (const stage of stages.filter(({ lane = 'last' }) => lane === name)) {
+  for (const stage of stages.filter(({ lane = 'urgent' }) => lane === name)) {
     const result = abortedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
     if (!result.ok && stage.isRequired) abortedBy ??= stage.name
     all.push(result)
@@ -90,11 +95,11 @@ async function runLane(name) {
 async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
   const secondsMax =
     budgetSeconds === undefined ? HANG_SECONDS_UNBUDGETED : Math.max(HANG_SECONDS_MIN, HANG_FACTOR * budgetSeconds)
-  const isBackground = lane === 'background'
-  const output = isBackground || lane === 'beside' ? [] : undefined
+  const nice = NICE_BY_LANE[lane]
+  const output = nice !== undefined || lane === 'beside' ? [] : undefined
   const report = path.join(scratch, `${name}.json`)
   const times = path.join(scratch, `${name}.times`)
-  const options = { secondsMax, output, report, times, isBackground }
+  const options = { secondsMax, output, report, times, nice }
   if (output === undefined) console.log(`\n=== ${name}: ${command}`)
   const from = process.hrtime.bigint()
   let exit = await shell(command, options)
@@ -117,22 +122,22 @@ async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
 
 /**
  * Resolves with the exit `code`, and with a `problem` unless the command succeeded. The command gets its own process
- * group, so that all its processes can be killed. If `output` is an array, it collects the output. A background command
- * runs at low priority. The CPU time of the command is appended to the file `times`.
+ * group, so that all its processes can be killed. If `output` is an array, it collects the output. `nice` lowers the
+ * priority. The CPU time of the command is appended to the file `times`.
  */
-function shell(command, { secondsMax, output, report, times, isBackground }) {
+function shell(command, { secondsMax, output, report, times, nice }) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
     if (isFull) env.MESHMQ_RUNS = 'all'
     const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
     const shellCommand = ['bash', '-c', `trap 'times >> "$1"' EXIT; ${command}`, 'bash', times]
-    const [program, ...args] = isBackground ? ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand] : shellCommand
+    const [program, ...args] = nice === undefined ? shellCommand : ['nice', '-n', `${nice}`, ...shellCommand]
     const child = spawn(program, args, { cwd: root, env, detached: true, stdio })
     running.add(child)
     if (output !== undefined) {
       for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(chunk))
     }
-    if (isBackground) lowerGroupPriority(child)
+    if (nice !== undefined) lowerGroupPriority(child, nice)
     let timedOut = false
     const timer = setTimeout(() => {
       timedOut = true
@@ -155,9 +160,9 @@ function cpuSecondsIn(file) {
 }
 
 /** Linux may put each detached child into an autogroup. The nice value of this group then decides its share of the CPU. */
-function lowerGroupPriority(child) {
+function lowerGroupPriority(child, nice) {
   try {
-    writeFileSync(`/proc/${child.pid}/autogroup`, `${LOW_PRIORITY}`, { flag: 'r+' })
+    writeFileSync(`/proc/${child.pid}/autogroup`, `${nice}`, { flag: 'r+' })
   } catch {
     // This system has no such groups, so the nice value is enough.
   }

@@ -52,19 +52,27 @@ it.each([
 })
 
 it('does all runs in the full check, and goes on after a stage that is not required', () => {
-  const result = check(['--full', 'faults-kill', 'guard'], { 'bench:guard': 'exit 1', jepsen: 'true' })
-  expect(result).toMatchObject({ status: 1, ran: ['buildall', 'bench:guardall', 'jepsenall'] })
+  const result = check(['--full', 'faults-kill', 'guard'], { jepsen: 'exit 1', 'bench:guard': 'true' })
+  expect(result).toMatchObject({ status: 1, ran: ['buildall', 'jepsenall', 'bench:guardall'] })
 })
 
-it('runs two lanes concurrently, each with its own report, and a fault run only after both', () => {
+it('runs two lanes concurrently, each with its own report, and only after the fault runs', () => {
   // Each of the two stages writes its report, and ends only when the other one has written its own.
   const scripts = {
-    'test:processes': `${reporting(10)}; touch a; ${awaiting('b')} && touch a-ended`,
-    'test:programs': `${reporting(200)}; touch b; ${awaiting('a')} && touch b-ended`,
-    jepsen: '[ -e a-ended ] && [ -e b-ended ]',
+    'test:processes': `[ -e ended ] && ${reporting(10)}; touch a; ${awaiting('b')}`,
+    'test:programs': `[ -e ended ] && ${reporting(200)}; touch b; ${awaiting('a')}`,
+    jepsen: '[ ! -e a ] && [ ! -e b ] && touch ended',
   }
   const result = check(['faults-partition', 'processes', 'programs'], scripts)
   expect(result).toMatchObject({ status: 0, last: '214 passed, 0 failed' })
+})
+
+it('runs the scale tests beside a fault run, at a lower priority', () => {
+  const scripts = {
+    'test:scale': `nice > priority; touch a; ${awaiting('b')} && ${reporting(10)}`,
+    jepsen: `touch b; ${awaiting('a')} && [ $(cat priority) -gt $(nice) ]`,
+  }
+  expect(check(['faults-partition', 'scale'], scripts)).toMatchObject({ status: 0, last: '13 passed, 0 failed' })
 })
 
 it('runs the simulators beside the computing tests, and reports the CPU time of each stage', () => {
