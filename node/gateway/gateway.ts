@@ -265,7 +265,7 @@ export class Gateway implements ClientEffects {
       case 'streamChanged':
         return this.#queries.partitions.wake(effect.stream)
       case 'pipelineResult':
-        return this.#queries.redis.deliver(effect.to.session, effect.result)
+        return this.#queries.redis.deliver(effect.to, effect.result)
       case 'resultStored':
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)

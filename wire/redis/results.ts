@@ -198,6 +198,12 @@ export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
   /**
+   * Since machine version 6: the keys whose conditions have held, and the key whose condition has stopped the pipeline
+   * because another writer has changed the key. Every node learns from them whose turn it is to write a key.
+   */
+  readonly checkedKeys?: readonly string[] | undefined
+  readonly conflict?: string | undefined
+  /**
    * True if a read from the replica has seen a key whose TTL has ended by the node's clock, but not yet in machine
    * time. The adapter then repeats the read through the log.
    */

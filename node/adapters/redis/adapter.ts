@@ -1,12 +1,13 @@
 /** The Redis adapter: turns each accepted socket into a connection. */
 
 import type { Socket } from 'node:net'
-import { atMostEvery, systemClock } from '../../base/clock.ts'
+import { atMostEvery, backgroundClock, systemClock } from '../../base/clock.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'
 import { KeyLocks } from './execution/key-locks.ts'
+import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
 import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
@@ -22,6 +23,7 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
     startedMs: Date.now(),
     waiters: new Waiters(host.redis),
     locks: new KeyLocks(),
+    sharedPipelines: new SharedPipelines(host.redis, host.isAttached, backgroundClock),
     logClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined, reason: string) =>
       host.config.logger.warn('closed a connection for Redis', { from, reason }),
     ),

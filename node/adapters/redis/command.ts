@@ -9,6 +9,7 @@ import type { Args } from './arguments.ts'
 import type { Reply } from './codec/replies.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { Current, Reads } from './execution/reads.ts'
+import type { SharedPipelines } from './execution/shared-pipelines.ts'
 import type { Blocked, Waiters } from './execution/waiters.ts'
 import type { ConnectionLogin } from './login.ts'
 import type { Subscriptions } from './pubsub/subscriptions.ts'
@@ -22,6 +23,7 @@ export interface Services {
   readonly startedMs: number
   readonly waiters: Waiters
   readonly locks: KeyLocks
+  readonly sharedPipelines: SharedPipelines<Request>
   readonly logClosing: (from: string | undefined, reason: string) => void
 }
 
@@ -141,6 +143,8 @@ interface CommandInfo {
 
 /** The `keys` and `flags` of a command that writes one key, which is its first argument. */
 export const writing = { keys: [1, 1], flags: ['write'] } as const
+/** Like `writing`, for a command that may always share a pipeline with those of other connections. */
+export const sharedWriting = { ...writing, mayShare: () => true } as const
 
 /**
  * A command on keys, whose `plan` adds operations to a pipeline. It is planned again after a conflict with another
@@ -148,6 +152,12 @@ export const writing = { keys: [1, 1], flags: ['write'] } as const
  */
 export interface PlannedCommand extends CommandInfo {
   readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>
+  /**
+   * Whether the request may be sent through the session of another connection (shared-pipelines.ts). It must write only
+   * the key in its first argument, never block, need no message and no sealed id for its reply, and leave no line in
+   * the audit log, which would name the wrong client.
+   */
+  readonly mayShare?: (args: Args) => boolean
 }
 
 /**

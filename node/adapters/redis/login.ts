@@ -3,6 +3,7 @@
  * and no tokens.
  */
 
+import { createHash } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
@@ -26,6 +27,7 @@ export class ConnectionLogin {
   readonly #onLost: () => void
   #client: Client | undefined
   #raw: RawClient | undefined
+  #credentialsId = ''
   /** Settles when the most recent attempt to log in has ended. */
   #attempt: Promise<unknown> | undefined
   #cancelTimer = () => {}
@@ -47,6 +49,11 @@ export class ConnectionLogin {
    */
   get raw(): RawClient | undefined {
     return this.#raw
+  }
+
+  /** Is equal for logins with the same credentials, which have the same permissions and are revoked together. */
+  get credentialsId(): string {
+    return this.#credentialsId
   }
 
   get isNeeded(): boolean {
@@ -107,6 +114,7 @@ export class ConnectionLogin {
     void this.#closeClient()
     this.#client = client
     this.#raw = RawClient.of(client)
+    this.#credentialsId = createHash('sha256').update(JSON.stringify(login)).digest('base64')
     void this.#watch(client)
     return this.#raw
   }

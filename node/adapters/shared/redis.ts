@@ -17,6 +17,11 @@ export interface RedisServices {
    */
   resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined>
   /**
+   * Sets the function that gets the result of every pipeline in the log, from whichever node. The call comes while the
+   * machine applies a log entry.
+   */
+  observe(onResult: (sender: { readonly session: number; readonly node: string }, result: PipelineResult) => void): void
+  /**
    * Looks up the ids of sealed stream entries that `needs` asks for, which the state machine cannot read itself, and
    * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction.
    */

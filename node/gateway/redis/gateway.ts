@@ -16,6 +16,11 @@ export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segme
   }
 }
 
+interface Sender {
+  readonly session: number
+  readonly node: string
+}
+
 export class RedisGateway {
   readonly pins = new Pins()
   readonly messagesAt: PartitionReader['readPinned']
@@ -24,6 +29,7 @@ export class RedisGateway {
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
   readonly #watchers = new Map<string, () => void>()
+  #observer: ((sender: Sender, result: PipelineResult) => void) | undefined
 
   constructor(options: RedisGatewayOptions, reader: PartitionReader) {
     this.#replica = options.replica
@@ -52,9 +58,15 @@ export class RedisGateway {
    * Called when the machine has applied a session's Redis pipeline. Pins the messages that the result refers to, and
    * keeps the result for the adapter if it waits for it (`resultOf`).
    */
-  deliver(session: number, result: PipelineResult): void {
+  deliver(sender: Sender, result: PipelineResult): void {
+    const { session } = sender
+    this.#observer?.(sender, result)
     this.pins.add(session, result)
     if (this.#expected.has(session)) this.#expected.set(session, result)
+  }
+
+  observe(onResult: (sender: Sender, result: PipelineResult) => void): void {
+    this.#observer = onResult
   }
 
   watch(name: string, onChange: () => void): () => void {

@@ -3,6 +3,8 @@
  * stored in the state. So a node that misses the effect cannot know what the pipeline did.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { PipelineResult } from '../../../wire/redis/results.ts'
 import { invalid } from '../commands/result.ts'
 import { readValue } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -33,8 +35,13 @@ export function applyPipeline(
     return rejectTransaction(context, session, to, from, count, invalid('the pipeline is malformed'))
   }
   const result = applyTransactions(context, session, frame, transactions)
-  context.effects.push({ type: 'pipelineResult', to, result })
-  if (context.state.rules.reportsAllProtocols) {
+  const { reportsAllProtocols } = context.state.rules
+  context.effects.push({
+    type: 'pipelineResult',
+    to,
+    result: reportsAllProtocols ? withKeys(transactions, result) : result,
+  })
+  if (reportsAllProtocols) {
     const { results, stop } = result
     if (stop && 'code' in stop)
       auditRejection({ context, session }, transactions[results.length]!.operations, stop.code)
@@ -43,4 +50,18 @@ export function applyPipeline(
   }
   session.lastSequence += count
   return count
+}
+
+/** Adds `checkedKeys` and `conflict` to the result, if the pipeline has conditions. */
+function withKeys(transactions: readonly RedisTransaction[], result: PipelineResult): PipelineResult {
+  const { results, stop } = result
+  const checkedKeys: string[] = []
+  for (let i = 0; i < results.length; i++) {
+    for (const { name } of transactions[i]!.conditions ?? []) if (name !== checkedKeys.at(-1)) checkedKeys.push(name)
+  }
+  const unmet =
+    stop !== undefined && 'unmet' in stop ? transactions[results.length]!.conditions![stop.unmet] : undefined
+  // The loser of a race to create a key, such as a lock, usually does not write again. So that is no conflict here.
+  const conflict = unmet?.version ? unmet.name : undefined
+  return checkedKeys.length === 0 && conflict === undefined ? result : { results, stop, checkedKeys, conflict }
 }

@@ -6,7 +6,7 @@ import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
-import { type Answer, type Commands, type Plan, writing } from '../command.ts'
+import { type Answer, type Commands, type Plan, sharedWriting, writing } from '../command.ts'
 import { error, hasFailed, quoted, refusal, succeeded, syntaxError } from '../errors.ts'
 import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
@@ -202,7 +202,7 @@ export const groupCommands: Commands = {
   XREADGROUP: { arity: -7, flags: ['write', 'blocking', 'movablekeys'], plan: xreadgroup },
   XACK: {
     arity: -4,
-    ...writing,
+    ...sharedWriting,
     plan(plan, args) {
       const ids = args.slice(3).map((arg) => idText(entryId(arg)))
       const result = plan.add({ type: 'acknowledge', name: plan.name(args[1]), group: labelOf(args[2]!), ids })

@@ -2,7 +2,7 @@
 
 import { type Args, int64, word } from '../arguments.ts'
 import { Aggregate, OK, type Reply } from '../codec/replies.ts'
-import { type Answer, type Commands, type Plan, type PlannedCommand, writing } from '../command.ts'
+import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { error, succeeded, wrongArity, wrongType } from '../errors.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
@@ -50,7 +50,7 @@ function setFields(hash: Hash, args: Args): number {
 function setting(reply: (added: number) => Reply): PlannedCommand {
   return {
     arity: -4,
-    ...writing,
+    ...sharedWriting,
     async plan(plan, args) {
       if (args.length % 2 === 1) throw wrongArity(word(args[0]))
       const name = plan.name(args[1])
@@ -83,7 +83,7 @@ export const hashCommands: Commands = {
   HMSET: setting(() => OK),
   HINCRBY: {
     arity: 4,
-    ...writing,
+    ...sharedWriting,
     async plan(plan, [, key, field, increment]) {
       const [by, name] = [int64(increment!), plan.name(key)]
       const hash = checkedHash(await plan.current(name))
@@ -95,7 +95,7 @@ export const hashCommands: Commands = {
   },
   HDEL: {
     arity: -3,
-    ...writing,
+    ...sharedWriting,
     async plan(plan, args) {
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))

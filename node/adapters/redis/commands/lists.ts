@@ -5,7 +5,14 @@ import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, integer, timeoutMs, word } from '../arguments.ts'
 import { NO_ARRAY } from '../codec/replies.ts'
-import type { Answer, Commands, Plan, PlannedCommand, UnpredictedList } from '../command.ts'
+import {
+  type Answer,
+  type Commands,
+  type Plan,
+  type PlannedCommand,
+  sharedWriting,
+  type UnpredictedList,
+} from '../command.ts'
 import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 import { Blocked, POP } from '../execution/waiters.ts'
@@ -32,8 +39,7 @@ async function stringsOf(reads: Reads, messages: readonly MessageHandle[]): Prom
 function push(end: ListEnd): PlannedCommand {
   return {
     arity: -3,
-    keys: [1, 1],
-    flags: ['write'],
+    ...sharedWriting,
     plan(plan, args) {
       const messages = args.slice(2).map(messageOfString)
       const result = plan.add({ type: 'push', name: plan.name(args[1]), end, count: messages.length }, messages)

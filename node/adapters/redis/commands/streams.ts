@@ -75,6 +75,11 @@ function add(plan: Plan, args: Args): Answer {
   }
 }
 
+/** Whether the id of an XADD follows its key at once. Otherwise the command may trim, which is audited. */
+function hasNoOptions(args: Args): boolean {
+  return /^[*\d]/.test(word(args[2]))
+}
+
 /** Compares two buffers. For a few bytes, a loop is faster than `Buffer.equals`. */
 function isSame(a: Buffer, b: Buffer): boolean {
   if (a.length !== b.length) return false
@@ -83,7 +88,7 @@ function isSame(a: Buffer, b: Buffer): boolean {
 }
 
 export const streamCommands: Commands = {
-  XADD: { arity: -5, ...writing, plan: add },
+  XADD: { arity: -5, ...writing, mayShare: hasNoOptions, plan: add },
   XTRIM: {
     arity: -4,
     ...writing,

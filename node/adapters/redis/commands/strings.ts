@@ -3,7 +3,7 @@
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, int64, integer, required, word } from '../arguments.ts'
 import { OK } from '../codec/replies.ts'
-import { type Answer, type Commands, type Plan, type PlannedCommand, writing } from '../command.ts'
+import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { error, succeeded, syntaxError, wrongType } from '../errors.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'
@@ -75,7 +75,7 @@ function set(plan: Plan, args: Args): Answer | Promise<Answer> {
 function setWithTtl(option: 'EX' | 'PX'): PlannedCommand {
   return {
     arity: 4,
-    ...writing,
+    ...sharedWriting,
     plan: (plan, [command, key, ttl, value]) => set(plan, [command!, key!, value!, Buffer.from(option), ttl!]),
   }
 }
@@ -110,12 +110,12 @@ export const stringCommands: Commands = {
     for (const key of keys) values.push(asString(await reads.current(key, size)) ?? null)
     return values
   }),
-  SET: { arity: -3, ...writing, plan: set },
+  SET: { arity: -3, ...sharedWriting, plan: set },
   SETEX: setWithTtl('EX'),
   PSETEX: setWithTtl('PX'),
   SETNX: {
     arity: 3,
-    ...writing,
+    ...sharedWriting,
     async plan(plan, args) {
       const answer = await set(plan, [...args, Buffer.from('NX')])
       return () => Number(answer() === OK)
@@ -123,7 +123,7 @@ export const stringCommands: Commands = {
   },
   GETDEL: {
     arity: 2,
-    ...writing,
+    ...sharedWriting,
     async plan(plan, args) {
       const name = plan.name(args[1])
       const old = checkedString(await plan.current(name))
@@ -132,8 +132,8 @@ export const stringCommands: Commands = {
       return () => (succeeded(result()).count > 0 ? old : null)
     },
   },
-  INCR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, 1n) },
-  INCRBY: { arity: 3, ...writing, plan: (plan, args) => increment(plan, args[1]!, int64(args[2]!)) },
-  DECR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, -1n) },
-  DECRBY: { arity: 3, ...writing, plan: (plan, args) => increment(plan, args[1]!, negated(int64(args[2]!))) },
+  INCR: { arity: 2, ...sharedWriting, plan: (plan, args) => increment(plan, args[1]!, 1n) },
+  INCRBY: { arity: 3, ...sharedWriting, plan: (plan, args) => increment(plan, args[1]!, int64(args[2]!)) },
+  DECR: { arity: 2, ...sharedWriting, plan: (plan, args) => increment(plan, args[1]!, -1n) },
+  DECRBY: { arity: 3, ...sharedWriting, plan: (plan, args) => increment(plan, args[1]!, negated(int64(args[2]!))) },
 }

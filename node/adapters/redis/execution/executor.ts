@@ -1,20 +1,23 @@
 /**
  * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds as
- * many waiting commands as fit, so they share a log entry. A pipeline that only reads needs no log entry.
+ * many waiting commands as fit, so they share a log entry. A pipeline that only reads needs no log entry. A few small
+ * writes go into a pipeline together with those of other connections (shared-pipelines.ts).
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { MeshError } from '../../../../wire/errors.ts'
+import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import { type Condition, namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { PipelineResult, Stop } from '../../../../wire/redis/results.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
-import type { Connection, Request } from '../command.ts'
+import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { errorOf, wrongType } from '../errors.ts'
+import { nameOf } from '../names.ts'
 import { type PlannedAnswer, Planner, type Step } from './planner.ts'
 import { Reads, ReplyTooLarge } from './reads.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
+import type { SharedOutcome } from './shared-pipelines.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
 import { Blocked } from './waiters.ts'
 
@@ -25,6 +28,11 @@ const WINDOW_MAX = 4_096
  * consumers have meanwhile moved the Redis group past those entries, so that other ids are needed.
  */
 const ATTEMPTS_MAX = 100
+/** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
+const SHARED_REQUESTS_MAX = 16
+const SHARED_BYTES_MAX = 16 * 1024
+/** The rejections that come from the state of the cluster, whatever the commands. */
+const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
 /** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
 const CLIENT_NAME_MAX = 60
 
@@ -77,8 +85,14 @@ export class Executor {
   }
 
   /** Runs one or more of the requests, beginning with the first, and replies to them. Returns their number. */
-  pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
-    return this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
+  async pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
+    const replies = await this.#share(raw, requests)
+    if (replies === undefined) return await this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
+    for (const reply of replies) this.#output.send(reply)
+    const writable = this.#output.untilWritable()
+    if (writable !== undefined) await writable
+    this.#window = Math.min(WINDOW_MAX, 2 * this.#window)
+    return replies.length
   }
 
   /** Runs the requests as one transaction, and replies to its EXEC. */
@@ -93,6 +107,49 @@ export class Executor {
 
   #unpin({ session }: RawClient): void {
     this.#connection.services.host.redis.pins.end(session)
+  }
+
+  /** Runs the requests in a shared pipeline, if they may share one. Otherwise the result is undefined. */
+  #share(raw: RawClient, requests: readonly Request[]): Promise<readonly Reply[] | undefined> | undefined {
+    const { services, login, database } = this.#connection
+    const { session } = raw
+    if (services.connections.size === 1 || requests.length > SHARED_REQUESTS_MAX) return undefined
+    const names: string[] = []
+    let bytesLeft = SHARED_BYTES_MAX
+    for (const { command, args, bytes } of requests) {
+      bytesLeft -= bytes
+      const name = bytesLeft >= 0 && (command as PlannedCommand).mayShare?.(args) && validNameOf(args[1]!, database)
+      // A forbidden command goes through its own session, so that the audit log names its client.
+      if (!name || !services.host.may(session, 'queues', name)) return undefined
+      names.push(name)
+    }
+    const carry = (all: readonly Request[]) => this.#carry(raw, all)
+    return services.sharedPipelines.run(`${database} ${login.credentialsId}`, { session, requests, names, carry })
+  }
+
+  /** Makes one attempt to apply the requests of several connections, through the session of this one. */
+  async #carry(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
+    const plan = new Planner(this.#connection, new Reads(this.#connection.services.host, raw.session), requests, false)
+    try {
+      const { applied, stopped, stop } = await this.#attempt(raw, plan, undefined)
+      const replies: Reply[] = []
+      for (const { answers, count } of applied) {
+        const reply = (await this.#replyOf(answers[0]!)) as Reply
+        // Merged commands have a sequence of replies, one for each.
+        if (reply instanceof Aggregate && reply.kind === 'sequence') replies.push(...reply.items)
+        else for (let i = 0; i < count; i++) replies.push(reply)
+      }
+      if (!(stop instanceof ErrorReply)) return { replies }
+      // Merged commands are rejected together, although there may be room for some of them.
+      if (stopped!.count > 1) return { replies, failure: { count: stopped!.count } }
+      return { replies: [...replies, stop] }
+    } catch (thrown) {
+      const count = plan.requestCount
+      const isUnavailable = thrown instanceof MeshError && UNAVAILABLE.includes(thrown.code)
+      if (isUnavailable) return { replies: new Array<Reply>(count).fill(errorOf(thrown)) }
+      const isRejected = thrown instanceof MeshError || thrown instanceof ErrorReply
+      return { replies: [], failure: { count, error: isRejected ? undefined : thrown } }
+    }
   }
 
   async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
@@ -305,6 +362,15 @@ export class Executor {
       cancel?.()
       waiter.end()
     }
+  }
+}
+
+/** Returns undefined if the key is too long to have a name. */
+function validNameOf(key: Buffer, database: number): string | undefined {
+  try {
+    return nameOf(key, database)
+  } catch {
+    return undefined
   }
 }
 

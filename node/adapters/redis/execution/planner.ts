@@ -108,13 +108,15 @@ export class Planner implements Plan {
   /** Plans as many of the requests as fit into one frame of the usual size. The plan ends after a blocking command. */
   async pipeline(): Promise<void> {
     while (this.#hasCapacityFor(this.#requests[this.#next])) {
-      const isLast = this.#requests[this.#next]!.command!.flags?.includes('blocking')
+      const first = this.#next
+      const isLast = this.#requests[first]!.command!.flags?.includes('blocking')
       try {
         const planning = this.#planNext()
         if (planning !== undefined) await planning
       } catch (thrown) {
-        if (thrown instanceof Dependency) return
-        throw thrown
+        if (!(thrown instanceof Dependency)) throw thrown
+        this.#next = first
+        return
       }
       this.steps.push(this.#step)
       this.#step = new Step()
@@ -183,6 +185,11 @@ export class Planner implements Plan {
       this.#bytes += request.bytes
       this.#next++
     }
+  }
+
+  /** The number of requests that the plan has, or that it had when planning failed. */
+  get requestCount(): number {
+    return this.#next
   }
 
   get waitedMs(): number {

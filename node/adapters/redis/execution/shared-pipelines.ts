@@ -1,0 +1,156 @@
+/**
+ * Gathers the small writes of several connections into one pipeline (ADR 44). They then share the cost of a frame, and
+ * a command such as INCR is planned on the predicted result of the one before it, instead of conflicting with it.
+ *
+ * Only connections with the same credentials and the same database share a pipeline. It is sent through the session of
+ * its first connection, the *carrier*.
+ */
+import type { Clock } from '../../shared/adapter.ts'
+import type { RedisServices } from '../../shared/redis.ts'
+import type { Reply } from '../codec/replies.ts'
+import { KeyTurns } from './key-turns.ts'
+
+/** The most requests of one shared pipeline. */
+const REQUESTS_MAX = 512
+/** The most pipelines that the connections of one group have in flight. No two of them have a key in common. */
+const IN_FLIGHT_MAX = 2
+
+/** What has become of the requests of a shared pipeline. The requests after those that it describes were not run. */
+export interface SharedOutcome {
+  /** The replies to the first requests. */
+  readonly replies: readonly Reply[]
+  /**
+   * The `count` requests after those have failed together. Their connections get the `error`, or, if it is undefined,
+   * send them again through their own sessions, to learn which of them was the cause.
+   */
+  readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
+}
+
+/** The next requests of one connection. */
+export interface Member<Request> {
+  readonly session: number
+  readonly requests: readonly Request[]
+  /** The keys that the requests write. */
+  readonly names: readonly string[]
+  /** Sends the requests of all members through this member's session. Never rejects. */
+  carry(requests: readonly Request[]): Promise<SharedOutcome>
+}
+
+interface Waiting<Request> {
+  readonly member: Member<Request>
+  readonly resolve: (replies: readonly Reply[] | undefined) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** The connections that may share pipelines. A group exists only while it has requests. */
+interface Group<Request> {
+  readonly id: string
+  waiting: Waiting<Request>[]
+  /** The keys of the pipelines in flight. */
+  readonly busy: Set<string>
+  inFlight: number
+}
+
+export class SharedPipelines<Request> {
+  readonly #groups = new Map<string, Group<Request>>()
+  /** The groups that have a pipeline in flight, by the session that carries it. */
+  readonly #carriers = new Map<number, Group<Request>>()
+  /** The groups that may be able to send at the end of this event-loop turn. */
+  readonly #due = new Set<Group<Request>>()
+  readonly #turns: KeyTurns
+  readonly #clock: Clock
+  readonly #isAttached: (session: number) => boolean
+
+  constructor(redis: Pick<RedisServices, 'observe'>, isAttached: (session: number) => boolean, clock: Clock) {
+    this.#clock = clock
+    this.#turns = new KeyTurns(clock, () => {
+      for (const group of this.#groups.values()) this.#schedule(group)
+    })
+    this.#isAttached = isAttached
+    redis.observe(({ session, node }, result) => this.#turns.observe(this.#carriers.get(session) ?? node, result))
+  }
+
+  /**
+   * Runs one or more of the member's requests, beginning with the first, and resolves with their replies. Resolves with
+   * undefined if none was applied, and the connection must send them by itself.
+   */
+  run(groupId: string, member: Member<Request>): Promise<readonly Reply[] | undefined> {
+    const group = this.#groups.get(groupId) ?? { id: groupId, waiting: [], busy: new Set(), inFlight: 0 }
+    this.#groups.set(groupId, group)
+    this.#schedule(group)
+    return new Promise((resolve, reject) => group.waiting.push({ member, resolve, reject }))
+  }
+
+  #schedule(group: Group<Request>): void {
+    if (this.#due.size === 0) this.#clock.defer(() => this.#sendDue())
+    this.#due.add(group)
+  }
+
+  #sendDue(): void {
+    for (const group of this.#due) {
+      while (group.inFlight < IN_FLIGHT_MAX) {
+        const batch = this.#gather(group)
+        if (batch.length === 0) break
+        void this.#send(group, batch)
+      }
+      if (group.inFlight + group.waiting.length === 0) this.#groups.delete(group.id)
+    }
+    this.#due.clear()
+  }
+
+  /** Takes the members for the next pipeline out of the group's line. */
+  #gather(group: Group<Request>): Waiting<Request>[] {
+    const turns = this.#turns
+    const batch: Waiting<Request>[] = []
+    const contended: Waiting<Request>[] = []
+    const left: Waiting<Request>[] = []
+    /** The keys of the members that stay in line. Later members must not take them, or these could wait for ever. */
+    const reserved = new Set<string>()
+    const isTaken = (name: string) => group.busy.has(name) || reserved.has(name) || turns.mustWait(name, group)
+    let count = 0
+    for (const waiting of group.waiting) {
+      const { session, requests, names } = waiting.member
+      // A session that has ended, perhaps because its login was revoked, must not write through that of another.
+      if (!this.#isAttached(session)) waiting.resolve(undefined)
+      else if (count + requests.length > REQUESTS_MAX || names.some(isTaken)) {
+        left.push(waiting)
+        for (const name of names) reserved.add(name)
+      } else {
+        count += requests.length
+        ;(names.some((name) => turns.isContended(name)) ? contended : batch).push(waiting)
+      }
+    }
+    group.waiting = left
+    // A conflict stops the rest of its pipeline, so the writes that are likely to have one come last.
+    return contended.length === 0 ? batch : batch.concat(contended)
+  }
+
+  async #send(group: Group<Request>, batch: readonly Waiting<Request>[]): Promise<void> {
+    const carrier = batch[0]!.member
+    const requests: Request[] = []
+    for (const { member } of batch) {
+      for (const request of member.requests) requests.push(request)
+      for (const name of member.names) group.busy.add(name)
+    }
+    group.inFlight++
+    this.#carriers.set(carrier.session, group)
+    const startMs = this.#clock.now()
+    const { replies, failure } = await carrier.carry(requests)
+    this.#turns.roundTripMs = this.#clock.now() - startMs
+    this.#carriers.delete(carrier.session)
+    group.inFlight--
+    const again: Waiting<Request>[] = []
+    let first = 0
+    for (const waiting of batch) {
+      const { requests, names } = waiting.member
+      for (const name of names) group.busy.delete(name)
+      if (first < replies.length) waiting.resolve(replies.slice(first, first + requests.length))
+      else if (failure === undefined || first >= replies.length + failure.count) again.push(waiting)
+      else if (failure.error === undefined) waiting.resolve(undefined)
+      else waiting.reject(failure.error)
+      first += requests.length
+    }
+    if (again.length > 0) group.waiting = again.concat(group.waiting)
+    this.#schedule(group)
+  }
+}
