@@ -49,14 +49,17 @@ export function putCompacted(
   const compacted = partition.compacted!
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
-  if (value !== undefined) compacted.add({ offset, key, ...value, timeMs, wallMs })
-  // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
-  else if (compacted.get(key) !== undefined) {
-    const location = { index: 0, position: 0, bytes: 0 }
+  if (value !== undefined) {
+    const { index, position, bytes, isTombstone, timestampMs, expiresMs } = value
+    compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
+  } else if (compacted.get(key) !== undefined) {
+    // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
     compacted.add({
       offset,
       key,
-      ...location,
+      index: 0,
+      position: 0,
+      bytes: 0,
       isTombstone: true,
       timeMs,
       wallMs,

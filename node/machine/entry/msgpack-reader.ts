@@ -16,6 +16,14 @@ export type Fields = { readonly [key: string]: Value }
 
 const DEPTH_MAX = 8
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+/**
+ * The prototype of decoded maps. It has no members, so `__proto__` and `constructor` are ordinary keys. V8 would store
+ * an object without any prototype as a slow dictionary.
+ */
+const NO_MEMBERS = Object.freeze(Object.create(null))
+/** Short ASCII strings, such as the names of fields, by a hash of their bytes. A lookup is faster than the decoder. */
+const recentTexts = new Array<string>(1024).fill('')
+const RECENT_BYTES_MAX = 32
 /** The result of any function here when the bytes are not a command. */
 const MALFORMED = Symbol('malformed')
 type Parsed = Value | typeof MALFORMED
@@ -147,11 +155,7 @@ class Reader {
     if (!this.#has(size)) return MALFORMED
     const at = this.#at
     this.#at += size
-    try {
-      return decoder.decode(this.#bytes.subarray(at, at + size))
-    } catch {
-      return MALFORMED
-    }
+    return size <= RECENT_BYTES_MAX ? shortText(this.#bytes, at, size) : decodeText(this.#bytes, at, size)
   }
 
   #array(size: number, depth: number): Parsed {
@@ -167,7 +171,7 @@ class Reader {
 
   #map(size: number, depth: number): Parsed {
     if (!this.#has(2 * size)) return MALFORMED
-    const fields: { [key: string]: Value } = Object.create(null)
+    const fields: { [key: string]: Value } = Object.create(NO_MEMBERS)
     for (let i = 0; i < size; i++) {
       const key = this.value(depth + 1)
       const value = typeof key === 'string' ? this.value(depth + 1) : MALFORMED
@@ -180,6 +184,30 @@ class Reader {
   #has(bytes: number): boolean {
     return bytes <= this.#end - this.#at
   }
+}
+
+function decodeText(bytes: Uint8Array, at: number, size: number): Parsed {
+  try {
+    return decoder.decode(bytes.subarray(at, at + size))
+  } catch {
+    return MALFORMED
+  }
+}
+
+function shortText(bytes: Uint8Array, at: number, size: number): Parsed {
+  let hash = size
+  for (let i = at; i < at + size; i++) {
+    if (bytes[i]! >= 0x80) return decodeText(bytes, at, size)
+    hash = (Math.imul(hash, 31) + bytes[i]!) | 0
+  }
+  const slot = hash & (recentTexts.length - 1)
+  const recent = recentTexts[slot]!
+  let same = 0
+  if (recent.length === size) while (same < size && recent.charCodeAt(same) === bytes[at + same]) same++
+  if (same === size && recent.length === size) return recent
+  const text = decodeText(bytes, at, size) as string
+  recentTexts[slot] = text
+  return text
 }
 
 /** Size of the number that follows a tag, or 0 if the tag does not stand for a number. */

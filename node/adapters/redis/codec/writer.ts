@@ -1,5 +1,5 @@
 /** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
-import { Aggregate, ErrorReply, NO_ARRAY, type Reply, Status, Verbatim } from './replies.ts'
+import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply, Status, Verbatim } from './replies.ts'
 
 const BUFFER_BYTES = 16 * 1024
 /** A string above this size is passed to the socket without being copied into the buffer. */
@@ -35,6 +35,7 @@ export class ReplyWriter {
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.#ascii(`:${reply}\r\n`)
     else if (reply === null) this.#ascii(this.version === 3 ? '_\r\n' : '$-1\r\n')
     else if (reply === NO_ARRAY) this.#ascii(this.version === 3 ? '_\r\n' : '*-1\r\n')
+    else if (reply === OK) this.#ascii('+OK\r\n')
     else if (reply instanceof Status) this.#line('+', reply.text)
     else if (reply instanceof ErrorReply) this.#line('-', reply.text)
     else if (reply instanceof Aggregate) this.#aggregate(reply)

@@ -223,7 +223,7 @@ export class Planner implements Plan {
 
   #record(operation: Operation, message: Uint8Array | undefined): void {
     const { type, name } = operation
-    if (type === 'put') this.#addChange(name, { ...operation, message: message! })
+    if (type === 'put') this.#addChange(name, { type, ttlMs: operation.ttlMs, message: message! })
     else if (type === 'expire' || type === 'delete') this.#addChange(name, operation)
     else if (type === 'push' || type === 'pop' || type === 'remove' || type === 'append' || type === 'createGroup') {
       for (const each of namesOf(operation)) this.#addChange(each, OTHER_CHANGE)

@@ -17,7 +17,7 @@ export interface Prediction {
 
 /** A planned operation on a key. The type `other` is one that may create or empty a list or a stream. */
 export type Change =
-  | (Operation<'put'> & { readonly message: Uint8Array })
+  | (Pick<Operation<'put'>, 'type' | 'ttlMs'> & { readonly message: Uint8Array })
   | Operation<'expire' | 'delete'>
   | { readonly type: 'other' }
 

@@ -28,8 +28,8 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
   if (kind !== 'none' && kind !== 'value') return wrongKind
   const expiresMs =
     ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
-  const logRange = { index: context.index, position: messagePosition(context.frame, message) }
-  writeValue(context, name, { ...logRange, bytes: frame.size(message) + name.length, expiresMs })
+  const position = messagePosition(context.frame, message)
+  writeValue(context, name, { index: context.index, position, bytes: frame.size(message) + name.length, expiresMs })
   const shadowed = objectAt(state, name)
   if (shadowed !== undefined) markSharedName(state, shadowed)
   state.totals.published++
