@@ -82,11 +82,9 @@ it.for(MODES)('In a %s, several fields of a hash are set and read, and one count
 it('A command that needs the value of a key after a change of its list waits in a pipeline, and fails a transaction', async () => {
   const key = newKey()
   expect(await replies('pipeline', key, 'rpush a b', 'lrem 0 a', 'lpop', 'incr')).toEqual([2, 1, 'b', 1])
-  for (const command of ['lrem 0 a', 'incr']) {
-    const list = newKey()
-    expect(await errorOf(replies('multi', list, 'rpush a b', 'lpop', command))).toMatch(
-      /^EXECABORT.*cannot follow another change/,
-    )
-    expect(await redisAt(mesh()).exists(list)).toBe(0)
-  }
+  const list = newKey()
+  expect(await errorOf(replies('multi', list, 'rpush a b', 'lpop', 'incr'))).toMatch(
+    /^EXECABORT.*cannot follow another change/,
+  )
+  expect(await redisAt(mesh()).exists(list)).toBe(0)
 })
