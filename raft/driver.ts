@@ -412,9 +412,11 @@ export class RaftDriver {
           entries[0]?.index === from,
           () => `storage read ${entries[0]?.index} for ${from}, which is to be applied`,
         )
-        // The machine may have paused during the read. The entries are then read again when it resumes.
-        if (this.#machine.isPaused === true) return
-        for (const entry of entries) if (entry.index <= last && !this.#isStopped) this.#applyEntry(entry)
+        for (const entry of entries) {
+          // The machine may have paused during the read, or at an entry. The others are read again when it resumes.
+          if (entry.index > last || this.#isStopped || this.#machine.isPaused === true) return
+          this.#applyEntry(entry)
+        }
       })
     this.#storage.read(from, this.#applyBytesMax).then(onRead, this.#fail)
   }

@@ -321,6 +321,26 @@ describe('applying', () => {
     expect(again.texts).toEqual(['old'])
   })
 
+  test('a machine that pauses in the middle of entries that were read back gets the others when it resumes', async () => {
+    const { world, node } = await alone()
+    node.propose('first')
+    node.propose('second')
+    await world.clock.runUntilIdle()
+    node.driver.stop()
+    const clock = new ManualClock()
+    const again = new DriverNode('n1', ['n1'], clock, new Mesh(clock), node.storage)
+    again.machine.onApply = () => {
+      again.machine.isPaused = again.texts.length === 1
+    }
+    again.driver.start()
+    await clock.pass(100)
+    expect(again.texts).toEqual(['first'])
+    again.machine.isPaused = false
+    again.driver.resume()
+    await clock.runUntilIdle()
+    expect(again.texts).toEqual(['first', 'second'])
+  })
+
   test('an entry that is not committed yet is not applied, though a read returns it', async () => {
     const storage = new MemoryStorage()
     const clock = new ManualClock()
