@@ -286,6 +286,21 @@ test('a damaged checkpoint is replaced by one at the same index, and an intact o
   await opened((checkpoints) => expectWhole(checkpoints, 10))
 })
 
+test('the pin of a damaged checkpoint also keeps its replacement, until it is released', async () => {
+  await opened(async (checkpoints) => {
+    await make(checkpoints, 10)
+    const release = checkpoints.pin(10)
+    disk.corrupt(chunkKeys()[0] as string)
+    await expect(checkpoints.readChunk(10, 0)).rejects.toBeInstanceOf(DamagedCheckpointError)
+    await make(checkpoints, 10)
+    await make(checkpoints, 20)
+    await expectWhole(checkpoints, 10)
+    release()
+    await make(checkpoints, 30)
+    expect(chunkKeys()).toHaveLength(3)
+  })
+})
+
 test('a checkpoint cannot be committed on a disk that failed', async () => {
   await opened(async (checkpoints) => {
     await make(checkpoints, 10)

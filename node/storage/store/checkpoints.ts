@@ -181,11 +181,13 @@ export class Checkpoints {
     return () => {
       if (!isPinned) return
       isPinned = false
-      held.pins--
-      if (held.pins > 0 || this.#pinned.get(index) !== held) return
+      // Look the checkpoint up again, since a damaged one may have been replaced.
+      const now = this.#find(index)!
+      now.pins--
+      if (now.pins > 0 || now === this.#current) return
       this.#pinned.delete(index)
       // The error of this delete can be ignored: the store itself reports a disk failure, which stops the node.
-      this.#store.write({ deletes: chunkKeys(held.generation, held.info.chunks) }).catch(() => {})
+      this.#store.write({ deletes: chunkKeys(now.generation, now.info.chunks) }).catch(() => {})
     }
   }
 
@@ -235,6 +237,7 @@ export class Checkpoints {
     this.#remains = []
     // At the same index only a damaged checkpoint is replaced. A reader that has pinned it continues reading in the new
     // one.
+    if (previous?.info.mark.index === next.info.mark.index) next.pins = previous.pins
     const isPinned = previous !== undefined && previous.pins > 0 && previous.info.mark.index < next.info.mark.index
     if (isPinned) this.#pinned.set(previous.info.mark.index, previous)
     else if (previous !== undefined) garbage = [...garbage, ...chunkKeys(previous.generation, previous.info.chunks)]
