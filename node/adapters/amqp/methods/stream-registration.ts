@@ -27,17 +27,19 @@ export function streamRegistration(
 ): StreamRegistration {
   const reader = (lastNumbers.get(connection) ?? 0) + 1
   lastNumbers.set(connection, reader)
-  let isAdded = false
+  /** `sent` means that the command is in flight or has failed, so the cluster may or may not have the registration. */
+  let state: 'none' | 'sent' | 'added' = 'none'
   return {
     async add() {
-      if (isAdded || publicFacts.version < SHARING_VERSION) return
-      isAdded = true
+      if (state === 'added' || publicFacts.version < SHARING_VERSION) return
+      state = 'sent'
       await raw.command({ type: 'addStreamReader', stream, reader, name })
+      if (state === 'sent') state = 'added'
     },
     remove() {
       // A failure to unregister is ignored, since the registration also ends with the session.
-      if (isAdded) raw.command({ type: 'removeStreamReader', reader }).catch(() => {})
-      isAdded = false
+      if (state !== 'none') raw.command({ type: 'removeStreamReader', reader }).catch(() => {})
+      state = 'none'
     },
   }
 }
