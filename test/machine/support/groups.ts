@@ -29,7 +29,11 @@ export function compareBackfillsDue(model: ModelState, effects: readonly Effect[
     if (waits && !group.waitsForFeed) required.push(group.queue.id)
     group.waitsForFeed = waits
   }
-  expectEqual({ unneeded: woken.filter((id, i) => !allowed.includes(id) || woken.indexOf(id) < i) }, { unneeded: [] })
+  // Each dead letter that is withdrawn from a stream wakes the leader, so one entry may do that several times.
+  const mayRepeat = (id: number) =>
+    model.machineVersion >= 6 && model.streams.some((stream) => stream.id === id && stream.sources !== undefined)
+  const unneeded = woken.filter((id, i) => !allowed.includes(id) || (woken.indexOf(id) < i && !mayRepeat(id)))
+  expectEqual({ unneeded }, { unneeded: [] })
   expectEqual({ notWoken: required.filter((id) => !woken.includes(id)) }, { notWoken: [] })
 }
 
