@@ -17,6 +17,12 @@ const withProcesses = { globalSetup: 'test/support/global-setup.js' }
 const largeYoungGeneration = ['--min-semi-space-size=64', '--max-semi-space-size=64']
 
 /**
+ * Tests run much code for a short time, and V8's optimizing compiler would take a third of their CPU time. With this
+ * flag a function must run about eight times as long before it is optimized. Node 22 no longer has the flag.
+ */
+const lateOptimization = process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : []
+
+/**
  * Node loads the tests and the sources itself. Vitest's module runner would turn each use of an import into the call of a
  * getter, and would fetch each module from the main process.
  */
@@ -25,7 +31,7 @@ const nativeModules = {
   setupFiles: ['test/support/setup-hooks.js', 'test/support/setup.ts'],
 }
 
-/** `vi.mock` and `vi.resetModules` need the module runner. */
+/** `vi.mock` needs the module runner. */
 const withModuleRunner = { experimental: { fsModuleCache: true }, setupFiles: ['test/support/setup.ts'] }
 
 /**
@@ -105,11 +111,6 @@ const projects = [
     isolate: false,
     ...withProcesses,
   },
-  {
-    name: 'quick-mocking',
-    include: files('client/closing-from-within', 'testing/two-packages'),
-    ...withModuleRunner,
-  },
   // These observe or change process-wide state. `tidy` keeps the syntax trees of all sources, which would slow down the
   // garbage collection for later files.
   { name: 'quick-isolated', include: files('client/base/{logging,unawaited-promises}', 'replica/body-reader', 'tidy') },
@@ -137,9 +138,9 @@ const longest = files(
   'machine/redis/random',
   'machine/kafka/producers/random',
   'machine/rest',
-  'machine/sqs/redelivery.property',
   'integration/messaging',
   'machine/fuzz',
+  'machine/sqs/redelivery.property',
   'proof/upgrade',
   'proof/upgrade-protocols',
   'system/regressions',
@@ -156,7 +157,7 @@ const common = {
   // and ten times as long with all their runs.
   testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
   hookTimeout: 90_000,
-  execArgv: largeYoungGeneration,
+  execArgv: [...largeYoungGeneration, ...lateOptimization],
   pool: 'forks',
   ...nativeModules,
 }

@@ -24,11 +24,14 @@ const cache = path.resolve(import.meta.dirname, '../node_modules/.cache/meshmq-t
 /**
  * Resolves the two most frequent kinds of imports without the next hook. That of vitest would report each import to its
  * main process, which takes time, and fails the run if a report is still unanswered when a test file ends.
+ *
+ * A module whose URL has the query `?copy=N` passes it on to its imports (test/support/fresh-copy.ts).
  */
 export function resolve(specifier, context, nextResolve) {
   if (specifier.startsWith('node:')) return { url: specifier, shortCircuit: true }
   const url = /^\.\.?\/.*\.ts$/.test(specifier) ? new URL(specifier, context.parentURL) : undefined
-  return url !== undefined && existsSync(url) ? { url: url.href, shortCircuit: true } : nextResolve(specifier, context)
+  if (url === undefined || !existsSync(url)) return nextResolve(specifier, context)
+  return { url: url.href + (/\?copy=\d+$/.exec(context.parentURL)?.[0] ?? ''), shortCircuit: true }
 }
 
 export async function load(url, context, nextLoad) {

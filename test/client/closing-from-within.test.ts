@@ -3,6 +3,7 @@ import type { Message, Subscription } from '../../client/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
+import { importFreshCopy } from '../support/fresh-copy.ts'
 import { settlesOf } from './support/consuming.ts'
 import { connected, type Scene, watched } from './support/scene.ts'
 
@@ -184,13 +185,12 @@ describe('a loop', () => {
 describe('without AsyncLocalStorage, as in a browser,', () => {
   afterEach(() => {
     vi.unstubAllGlobals()
-    vi.resetModules()
   })
 
   it('a handler and a loop may close what they belong to before their first await', async () => {
     vi.stubGlobal('process', { ...process, getBuiltinModule: undefined })
-    vi.resetModules()
-    const { connected: connectedAnew } = await import('./support/scene.ts')
+    const { connected: connectedAnew } =
+      await importFreshCopy<typeof import('./support/scene.ts')>('test/client/support/scene.ts')
     const scene = await connectedAnew()
     const { clock, client, node } = scene
     let closed = 0

@@ -1,11 +1,11 @@
 /** A service on `meshmq-client`, which is a second copy of the SDK, with a client of `meshmq/testing`. */
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { MeshError } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { importFreshCopy } from '../support/fresh-copy.ts'
 
-vi.resetModules()
-const other = await import('../../client/index.ts')
+const other = await importFreshCopy<typeof import('../../client/index.ts')>('client/index.ts')
 
 it('acts on the errors and replies of the other copy', async () => {
   const mesh = closeAfterTest(await TestMesh.start())
