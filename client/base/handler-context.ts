@@ -129,6 +129,7 @@ interface Context {
   run<A, R>(current: TaskContext, callback: (argument: A) => R, argument: A): R
   getStore(): TaskContext | undefined
   enterWith(current: TaskContext): void
+  disable(): void
 }
 
 interface NodeProcess {
@@ -175,6 +176,14 @@ const syncContext = new SyncContext()
 /** Calls a handler with `task` as the async context, so that SDK calls in the handler know which message it handles. */
 export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: A): R {
   return (context ?? syncContext).run({ task, outer: undefined }, handler, argument)
+}
+
+/**
+ * Makes Node stop tracking the context across promises until the next handler runs. Tracking slows down every promise
+ * of the process, so tests call this when a file has ended and no handler is left.
+ */
+export function stopTrackingContext(): void {
+  context?.disable()
 }
 
 /** The context of a `for await` loop. Its task changes with each iteration. */
