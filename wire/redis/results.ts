@@ -204,8 +204,8 @@ export interface PipelineResult {
   readonly checkedKeys?: readonly string[] | undefined
   readonly conflict?: string | undefined
   /**
-   * True if a read from the replica has seen a key whose TTL has ended by the node's clock, but not yet in machine
-   * time. The adapter then repeats the read through the log.
+   * True if the replica cannot answer, and the adapter must send the pipeline through the log: a poll is not empty, or
+   * the TTL of a key has ended by the node's clock, but not yet in machine time.
    */
-  readonly mayBeExpired?: boolean | undefined
+  readonly needsLog?: boolean | undefined
 }

@@ -8,8 +8,10 @@ export interface RedisServices {
    * in the session's pipeline results stay, even if they are removed from their lists or streams.
    */
   readonly pins: { begin(session: number): void; end(session: number): void }
-  /** Runs read-only transactions with the session's permissions. Returns undefined if the session has ended. */
+  /** Runs reads and empty polls with the session's permissions. Returns undefined if the session has ended. */
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
+  /** Whether the transactions have only reads and polls that find nothing in the replica, which may be stale. */
+  changeNothing(transactions: readonly RedisTransaction[]): boolean
   /**
    * Calls `send`, and returns the result of the pipeline that it sends. The session must have no other pipeline in
    * flight. Returns undefined if the pipeline was applied, but this node has skipped its log entry by installing a

@@ -44,6 +44,10 @@ export class RedisGateway {
     return result
   }
 
+  changeNothing(transactions: readonly RedisTransaction[]): boolean {
+    return this.#replica.machine.redis.changeNothing(transactions, this.#replica.wallNow())
+  }
+
   async resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined> {
     this.#expected.set(session, undefined)
     try {

@@ -29,6 +29,7 @@ import { ByteBudget } from './commands/entries.ts'
 import * as groups from './commands/groups.ts'
 import { describe, endSharedName, type ReadScope } from './commands/keys.ts'
 import { lrange, lrem, pop, push } from './commands/lists.ts'
+import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
@@ -141,15 +142,17 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
 }
 
 /**
- * Runs read-only transactions on a replica. They get the work budget of one log entry, so that they cannot hold up the
- * node for long.
+ * Runs transactions on a replica, if they have only reads and empty polls. They get the work budget of one log entry,
+ * so that they cannot hold up the node for long.
  */
 export function readTransactions(
   state: State,
   session: Session,
-  nowMs: number,
+  now: Now,
   transactions: readonly RedisTransaction[],
 ): PipelineResult {
+  if (!changeNothing(state, now, transactions)) return { results: [], needsLog: true }
+  const { nowMs } = now
   const results: Result[][] = []
   let budget = TRANSACTION_WORK_MAX
   for (const transaction of transactions) {
@@ -158,14 +161,24 @@ export function readTransactions(
     const work = workOf(state, transaction)
     budget -= work
     const stop = work > TRANSACTION_WORK_MAX ? tooLarge : stopOf(scope, transaction)
+    // The rejection of a poll goes through the log, where it is audited as that of the write that it is.
+    if (stop !== undefined && 'code' in stop && !transaction.operations.every(isRead))
+      return { results: [], needsLog: true }
     if (stop !== undefined) return { results, stop }
     const read = (operation: Operation) => {
-      if (!isRead(operation)) throw new TypeError(`the operation ${operation.type} is no read`)
+      if (!isRead(operation)) return emptyPollResult(state, operation, now)!
       return (reads[operation.type] as (scope: ReadScope, operation: Operation) => Result)(scope, operation)
     }
     results.push(inTurn(transaction.operations, read))
   }
   return { results }
+}
+
+/** Whether the transactions have only reads and empty polls. */
+export function changeNothing(state: State, now: Now, transactions: readonly RedisTransaction[]): boolean {
+  return transactions.every(({ operations }) =>
+    operations.every((operation) => isRead(operation) || emptyPollResult(state, operation, now) !== undefined),
+  )
 }
 
 function inTurn(

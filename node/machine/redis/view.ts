@@ -10,9 +10,10 @@ import type { State } from '../state/state.ts'
 import { needsOf } from './checks/needs.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
+import type { Now } from './commands/polls.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
-import { readTransactions } from './transactions.ts'
+import { changeNothing, readTransactions } from './transactions.ts'
 
 export class RedisView {
   readonly #state: State
@@ -22,23 +23,33 @@ export class RedisView {
   }
 
   /**
-   * Runs read-only transactions for the session `id`, or returns undefined if that session has ended. `wallMs` is the
+   * Runs reads and empty polls for the session `id`, or returns undefined if that session has ended. `wallMs` is the
    * current time, which is needed because machine time stands still between log entries.
    */
   read(id: number, transactions: readonly RedisTransaction[], wallMs: number): PipelineResult | undefined {
     const state = this.#state
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
-    const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
-    const result = readTransactions(state, session, nowMs, transactions)
+    const now = this.#now(wallMs)
+    const result = readTransactions(state, session, now, transactions)
     // Whether the key's TTL may have ended by now. Wall times are whole milliseconds, so up to one more millisecond may
     // have passed.
     const isDue = ({ name }: { readonly name: string }) =>
-      Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
+      Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= now.nowMs + 1
     const mayBeExpired = transactions.some(
       ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
     )
-    return mayBeExpired ? { ...result, mayBeExpired } : result
+    return mayBeExpired ? { ...result, needsLog: true } : result
+  }
+
+  /** Whether the transactions have only reads and empty polls, as far as this replica knows. */
+  changeNothing(transactions: readonly RedisTransaction[], wallMs: number): boolean {
+    return changeNothing(this.#state, this.#now(wallMs), transactions)
+  }
+
+  #now(clockMs: number): Now {
+    const { timeMs, wallMs } = this.#state
+    return { nowMs: timeMs + Math.max(0, clockMs - wallMs), clockMs }
   }
 
   describe(name: string): KeyDescription {

@@ -1,7 +1,8 @@
 /**
  * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds as
- * many waiting commands as fit, so they share a log entry. A pipeline that only reads needs no log entry. A few small
- * writes go into a pipeline together with those of other connections (shared-pipelines.ts).
+ * many waiting commands as fit, so they share a log entry. A pipeline that only reads, or whose polls find nothing,
+ * needs no log entry. A few small writes go into a pipeline together with those of other connections
+ * (shared-pipelines.ts).
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
@@ -245,8 +246,9 @@ export class Executor {
 
   async #attempt(raw: RawClient, plan: Planner, watched: readonly Condition[] | undefined): Promise<Outcome> {
     await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
-    const { steps, reads, writes } = plan
+    const { steps, reads } = plan
     const { redis } = this.#connection.services.host
+    const writes = plan.writes && !redis.changeNothing(steps)
     const isEmpty = steps.every(({ operations, conditions }) => operations.length + conditions.length === 0)
     if (!writes && !isEmpty) await reads.catchUp()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -276,12 +278,12 @@ export class Executor {
   }
 
   /**
-   * Reads from the replica, unless a key may have expired. Only a log entry can decide that a TTL has ended, since
-   * nodes that went by their own clocks could contradict each other.
+   * Reads from the replica, unless a poll is no longer empty or a key may have expired. Only a log entry can decide
+   * that a TTL has ended, since nodes that went by their own clocks could contradict each other.
    */
   async #read(raw: RawClient, plan: Planner, transactions: readonly RedisTransaction[]): Promise<PipelineResult> {
     const result = plan.reads.run(transactions)
-    return result.mayBeExpired ? this.#send(raw, plan) : result
+    return result.needsLog ? this.#send(raw, plan) : result
   }
 
   async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {

@@ -22,7 +22,7 @@ import { transfer } from '../../delivery/redrive.ts'
 import { rangesOf } from '../../delivery/streams.ts'
 import { messagePosition } from '../../entry/entry.ts'
 import { blockPop } from '../../lifecycle/blocked-pops.ts'
-import { countUse } from '../../lifecycle/queue-expiry.ts'
+import { countPoll, countUse } from '../../lifecycle/queue-expiry.ts'
 import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
@@ -129,7 +129,9 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
   for (const name of names) {
     const kind = kindOf(state, name)
     const queue = kind === 'list' || (kind === 'none' && rules.recordsBlockedPops) ? state.queues.get(name) : undefined
-    if (queue !== undefined) countUse(state, queue)
+    if (queue === undefined) continue
+    if (waitMs === undefined && listLength(queue) === 0) countPoll(state, queue)
+    else countUse(state, queue)
   }
   for (const name of names) {
     const kind = kindOf(state, name)
