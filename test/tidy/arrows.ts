@@ -83,7 +83,12 @@ export const areas: readonly Area[] = [
       nanoid: ['dashboard/parts/login-fields.tsx'],
     },
   },
-  { name: 'base', folder: 'node/base', may: ['raft'], packages: { node: ['node/base'] } },
+  {
+    name: 'base',
+    folder: 'node/base',
+    may: ['raft'],
+    packages: { node: ['node/base'], '@node-rs/crc32': ['node/base/checksum.ts'] },
+  },
   {
     name: 'logging',
     folder: 'node/logging',

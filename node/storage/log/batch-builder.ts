@@ -6,8 +6,9 @@
  *
  * This file does no I/O.
  */
-import { crc32 } from 'node:zlib'
+
 import type { Entry } from '../../../raft/index.ts'
+import { crc32 } from '../../base/checksum.ts'
 import { BATCH_HEADER_BYTES, encodeBatchHeader } from './batch.ts'
 import type { GroupState, PlainRecord } from './group-state.ts'
 import type { PendingAppend } from './pending-append.ts'

@@ -18,8 +18,9 @@
  *
  * This file does no I/O and does not know the order of records.
  */
-import { crc32 } from 'node:zlib'
+
 import { EntryType, type GroupId } from '../../../raft/index.ts'
+import { crc32 } from '../../base/checksum.ts'
 import { readUint64, writeUint64 } from './uint64.ts'
 
 export const RECORD_HEADER_BYTES = 48
