@@ -6,6 +6,7 @@
 
 import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
+import type { ByteParts } from '../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
@@ -34,7 +35,7 @@ import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
 import { rulesOf } from '../machine/index.ts'
-import type { FrameSocket } from '../net/frame-socket.ts'
+import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
 import type { BodyReader } from '../replica/body-reader.ts'
 import type { Router } from '../replica/router.ts'
 import { readBroadcastCalls, readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
@@ -292,7 +293,7 @@ export class ClientSession {
   }
 
   /** Whether the client accepts a frame of this size. */
-  accepts({ length }: Uint8Array): boolean {
+  accepts({ length }: { readonly length: number }): boolean {
     return length <= this.#options.clientFrameBytesMax
   }
 
@@ -306,12 +307,23 @@ export class ClientSession {
    * and accumulate in the socket, so a client that never reads is disconnected.
    */
   send(frame: Uint8Array): void {
+    if (this.#checkUnread()) this.socket.send(frame)
+  }
+
+  /** Like `send`, for one frame that consists of these parts. */
+  sendParts(parts: ByteParts): void {
+    if (parts.length === 1) this.send(parts[0]!)
+    else if (this.#checkUnread()) sendParts(this.socket, parts)
+  }
+
+  /** Closes the socket and returns false if the client has left too many bytes unread. */
+  #checkUnread(): boolean {
     // The limit on unread bytes includes the largest deliver frame so far. That frame may be larger than the whole
     // buffer, and the client may still be reading it.
     const bytesMax = UNSENT_FACTOR_MAX * this.#options.bufferBytesMax + this.#pump.largestFrameBytes
-    if (this.socket.open && this.socket.bufferedBytes > bytesMax) {
-      this.socket.fail(new MeshError('Overloaded', `the client left more than ${bytesMax} bytes unread`))
-    } else this.socket.send(frame)
+    if (!this.socket.open || this.socket.bufferedBytes <= bytesMax) return true
+    this.socket.fail(new MeshError('Overloaded', `the client left more than ${bytesMax} bytes unread`))
+    return false
   }
 
   /** Whether a request can be sent to this client now. */

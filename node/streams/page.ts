@@ -10,8 +10,9 @@
  *
  * Each seal begins a new page, so a page is written once and never changes.
  */
-import { crc32 } from 'node:zlib'
+
 import { viewOf } from '../../wire/frame.ts'
+import { crc32 } from '../base/checksum.ts'
 import { PAGE_BYTES, PAGE_HEADER_BYTES, type StreamSegment } from '../machine/index.ts'
 
 export const PAYLOAD_BYTES = PAGE_BYTES - PAGE_HEADER_BYTES
@@ -52,9 +53,23 @@ export function readPage(bytes: Uint8Array): SegmentPage {
   }
 }
 
+/**
+ * Moves the payloads of these pages together at the start of `bytes`, which holds the pages, and returns them as one
+ * view. That overwrites the pages, and saves a second buffer of their size.
+ */
+export function joinPayloads(bytes: Uint8Array, pages: readonly SegmentPage[]): Uint8Array {
+  let end = 0
+  for (const { payload } of pages) {
+    const from = payload.byteOffset - bytes.byteOffset
+    bytes.copyWithin(end, from, from + payload.length)
+    end += payload.length
+  }
+  return bytes.subarray(0, end)
+}
+
 /** Verifies the checksums of `count` pages in `bytes`, the first of which has the number `page` in its file. */
 export function checkPages(name: string, page: number, count: number, bytes: Uint8Array): boolean[] {
-  const [seed, view] = [crc32(name), viewOf(bytes)]
+  const [seed, view] = [seedOf(name), viewOf(bytes)]
   return Array.from({ length: count }, (_, i) => {
     const at = i * PAGE_BYTES
     // No valid page has an empty payload, so a page of zeros is never accepted.
@@ -72,6 +87,10 @@ export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: 
     ranges.push({ name, page: page + from, count, bytes: isHeld[from] ? pageBytes(bytes, from, count) : undefined })
   }
   return ranges
+}
+
+function seedOf(name: string): number {
+  return crc32(Buffer.from(name))
 }
 
 function checksumOf(bytes: Uint8Array, seed: number, page: number): number {
@@ -100,7 +119,7 @@ export class PageWriter {
 
   constructor(before: StreamSegment, endPages: number, bufferPages: number) {
     this.#name = before.name
-    this.#seed = crc32(before.name)
+    this.#seed = seedOf(before.name)
     this.#first = before.pages
     this.#end = endPages
     this.#bufferPages = bufferPages

@@ -2,7 +2,7 @@
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { StreamSegment, TimeField } from '../machine/index.ts'
-import { PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
+import { joinPayloads, PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { RecordReader, type StoredRange } from './record.ts'
 
@@ -12,6 +12,7 @@ import { RecordReader, type StoredRange } from './record.ts'
 const POSITIONS_MAX = 1_024
 /** When a binary search of a segment hits a damaged page, it reads this many pages at a time to find an intact one. */
 const PROBE_PAGES_MAX = 64
+const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. */
 export type SegmentRead = { readonly ranges: readonly StoredRange[] } | { readonly lostUntil: number }
@@ -95,12 +96,15 @@ export class SegmentReader {
     countMax: number,
   ): Promise<SegmentRead | undefined> {
     const pages: SegmentPage[] = []
+    let payloads = NO_BYTES
     for (let missingBytes = bytesMax; first + pages.length < segment.pages; ) {
       const page = first + pages.length
       const count = Math.min(Math.ceil(missingBytes / PAYLOAD_BYTES) + 1, segment.pages - page)
       const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, count)
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
-      const records = recordsIn(pages)
+      const added = joinPayloads(bytes, pages.slice(page - first))
+      payloads = payloads.length === 0 ? added : joinParts([payloads, added])
+      const records = recordsIn(pages, payloads)
       while (records.missingBytes === 0 && records.next <= offset) records.skip()
       if (records.missingBytes === 0) return this.#collectRanges(segment, records, bytesMax, countMax, { first, pages })
       if (!isFinal) throw unavailable(segment)
@@ -167,12 +171,14 @@ function positionKey({ name }: StreamSegment, offset: number): string {
   return `${name} ${offset}`
 }
 
-/** Returns a reader for the records that begin in these consecutive pages. */
-function recordsIn(pages: readonly SegmentPage[]): RecordReader {
-  const first = pages.findIndex(({ start }) => start !== undefined)
-  if (first < 0) return new RecordReader(new Uint8Array(0))
-  const payloads = pages.slice(first).map(({ payload }) => payload)
-  return new RecordReader(joinParts(payloads).subarray(pages[first]!.start))
+/** Returns a reader for the records that begin in these consecutive pages, given their joined payloads. */
+function recordsIn(pages: readonly SegmentPage[], payloads: Uint8Array): RecordReader {
+  let at = 0
+  for (const { start, payload } of pages) {
+    if (start !== undefined) return new RecordReader(payloads.subarray(at + start))
+    at += payload.length
+  }
+  return new RecordReader(NO_BYTES)
 }
 
 function unavailable({ name }: StreamSegment): MeshError {

@@ -4,6 +4,7 @@
  */
 
 import { type Clock, isInvariantError } from '../../../raft/index.ts'
+import { lengthOfParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import type { CursorPage } from '../../../wire/frames/partition-page.ts'
@@ -49,7 +50,7 @@ import { noSuchStreamError, PartitionReader } from './partition-reader.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryPermissions } from './permissions.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
-import { encodePage, StreamReads } from './stream-reads.ts'
+import { encodePageAnswer, StreamReads } from './stream-reads.ts'
 import { findUnread, withStreams } from './unread/find.ts'
 import { listUnread } from './unread/scan.ts'
 import { userQuery } from './users.ts'
@@ -276,7 +277,7 @@ export class Queries implements QueryHandler {
           return readHeld(this.#bodies, holdings)
         })
       case 'readStream':
-        return checked(() => this.streams.read(name, query.cursor!).then(encodePage))
+        return checked(() => this.streams.read(name, query.cursor!))
       case 'storeValue':
         return checked(() => this.streams.storedValue(name, query.key ?? ''))
       case 'stream':
@@ -329,13 +330,18 @@ export class Queries implements QueryHandler {
     if (!session.socket.open) return 0
     try {
       if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
-      const frame = encodeSessionFrame(FrameKind.answer, { id: query.id, value: read() })
+      const [{ id, what }, value] = [query, read()]
+      const frame =
+        what === 'readStream'
+          ? encodePageAnswer(id, value as CursorPage)
+          : [encodeSessionFrame(FrameKind.answer, { id, value })]
+      const length = lengthOfParts(frame)
       const isLarge = LARGE_ANSWERS.includes(query.what) || isPaged(query)
-      if (isLarge && !session.accepts(frame))
+      if (isLarge && !session.accepts({ length }))
         throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
-      if (!isLarge && frame.length > ANSWER_BYTES_MAX) throw tooLong()
-      session.send(frame)
-      return frame.length
+      if (!isLarge && length > ANSWER_BYTES_MAX) throw tooLong()
+      session.sendParts(frame)
+      return length
     } catch (error) {
       if (isInvariantError(error)) throw error
       if (error instanceof MeshError) refuse(session, query, error)

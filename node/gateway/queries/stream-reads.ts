@@ -2,10 +2,12 @@
  * Serves readers that have a cursor over all partitions of a stream: those of the SDK, and AMQP's consumers. A reader
  * has no replicated state: it long-polls its own node for the messages from an offset on.
  */
-import { joinParts } from '../../../wire/collections/byte-parts.ts'
+import type { ByteParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { FrameKind } from '../../../wire/frame.ts'
 import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
 import type { CursorPage, PartitionPage } from '../../../wire/frames/partition-page.ts'
+import { encodeSessionFrame } from '../../../wire/frames/session.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import {
   notAStoreText,
@@ -16,6 +18,7 @@ import {
   type StreamInfo,
   type StreamPage,
 } from '../../../wire/model/stream.ts'
+import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { readChain } from './key-chain.ts'
 import {
@@ -160,9 +163,14 @@ function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
   return { offsets, ranges: [], messages: [], gap }
 }
 
-/** Encodes the messages of a stream read as one deliver frame, the form in which the SDK receives them. */
-export function encodePage({ messages, ...page }: CursorPage): StreamPage {
-  return messages.length === 0 ? page : { ...page, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
+/**
+ * Encodes the answer to the SDK's query `readStream`, without copying the messages. Its value is a `StreamPage`, which
+ * has the messages as one deliver frame.
+ */
+export function encodePageAnswer(id: number, { messages, ...page }: CursorPage): ByteParts {
+  if (messages.length === 0) return [encodeSessionFrame(FrameKind.answer, { id, value: page })]
+  const value: StreamPage = { ...page, messages: new Uint8Array(0) }
+  return [Uint8Array.of(FrameKind.answer), ...encodeEndingWith({ id, value }, encodeDeliverFrame(0, 0, 0, messages))]
 }
 
 function replaced(name: string): MeshError {
