@@ -11,6 +11,7 @@
  * Each seal begins a new page, so a page is written once and never changes.
  */
 
+import { takeBuffer } from '../../wire/collections/buffer-pool.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { crc32 } from '../base/checksum.ts'
 import { PAGE_BYTES, PAGE_HEADER_BYTES, type StreamSegment } from '../machine/index.ts'
@@ -106,7 +107,7 @@ export class PageWriter {
   #first: number
   /** The number of pages that the file has after the seal. */
   readonly #end: number
-  #buffer = new Uint8Array(0)
+  #buffer: Uint8Array = new Uint8Array(0)
   #view = viewOf(this.#buffer)
   /** For each buffered page, whether its whole content is known. A page with messages that the log has lost is not. */
   #isWhole: boolean[] = []
@@ -161,7 +162,7 @@ export class PageWriter {
     this.#flush()
   }
 
-  /** Returns the pages that were completed since the last call. */
+  /** Returns the pages that were completed since the last call. The caller may pass their bytes to `releaseBuffer`. */
   drain(): readonly PageRange[] {
     return this.#done.length === 0 ? this.#done : this.#done.splice(0)
   }
@@ -174,7 +175,7 @@ export class PageWriter {
     if (this.#isWhole.length > 0) this.#closePage()
     if (this.#isWhole.length * PAGE_BYTES === this.#buffer.length) {
       this.#flush()
-      this.#buffer = new Uint8Array(PAGE_BYTES * Math.min(this.#bufferPages, this.#end - this.#first))
+      this.#buffer = takeBuffer(PAGE_BYTES * Math.min(this.#bufferPages, this.#end - this.#first))
       this.#view = viewOf(this.#buffer)
     }
     this.#isWhole.push(true)
@@ -188,11 +189,14 @@ export class PageWriter {
   #closePage(): void {
     const i = this.#isWhole.length - 1
     this.#view.setUint16(this.#pageAt + 4, this.#used, true)
+    this.#buffer.fill(0, this.#pageAt + PAGE_HEADER_BYTES + this.#used, this.#pageAt + PAGE_BYTES)
     this.#view.setUint32(this.#pageAt, checksumOf(pageBytes(this.#buffer, i), this.#seed, this.#first + i), true)
   }
 
   #flush(): void {
-    this.#done.push(...rangesOf(this.#name, this.#first, this.#buffer, this.#isWhole))
+    // Ranges that share a buffer get a copy of it, so that the release of one does not affect the others.
+    const bytes = this.#isWhole.includes(false) ? this.#buffer.slice() : this.#buffer
+    this.#done.push(...rangesOf(this.#name, this.#first, bytes, this.#isWhole))
     this.#first += this.#isWhole.length
     this.#isWhole = []
   }

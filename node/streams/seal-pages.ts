@@ -53,7 +53,7 @@ export interface SealSource {
  *
  * The caller must sync each yielded run to disk before it writes the next one. Otherwise a crash while a partly written
  * record is being marked as lost could leave its old header in front of zeros, which would then be read as messages.
- * Rejects if the disk cannot be read.
+ * After the write it may pass the run's bytes to `releaseBuffer`. Rejects if the disk cannot be read.
  */
 export async function* sealPages(seals: readonly Seal[], source: SealSource): AsyncGenerator<PageRange> {
   const { clock } = source
@@ -78,7 +78,12 @@ export async function* sealPages(seals: readonly Seal[], source: SealSource): As
 function singlePages(range: PageRange): PageRange[] {
   const { name, page, count, bytes } = range
   if (bytes === undefined) return [range]
-  return Array.from({ length: count }, (_, i) => ({ name, page: page + i, count: 1, bytes: pageBytes(bytes, i) }))
+  return Array.from({ length: count }, (_, i) => ({
+    name,
+    page: page + i,
+    count: 1,
+    bytes: pageBytes(bytes, i).slice(),
+  }))
 }
 
 class SealJob {

@@ -13,6 +13,7 @@
  * Pages that it cannot produce are left to the repair in page-store.ts. It waits indefinitely for disk space, while the
  * node keeps applying entries that may free some.
  */
+import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { pause } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
@@ -175,6 +176,7 @@ export class Sealer {
     for await (const range of sealPages(needed, { ...this.#options, peers, onWrongSize })) {
       if (signal.aborted) break
       await this.#put(segments.get(range.name)!, range, signal)
+      if (range.bytes !== undefined) releaseBuffer(range.bytes)
     }
     if (this.#isStopped) return
     for (const { name, pages: count } of segments.values()) {
