@@ -107,3 +107,22 @@ it('Each of the concurrent deletes gets its own result', async () => {
     [0, 1, 0],
   ])
 })
+
+it('A malformed receipt handle fails alone', async () => {
+  const queue = await filled(1)
+  const [{ ReceiptHandle } = {}] = await queue.receive()
+  const { queue: id, message } = receiptOf(ReceiptHandle!)
+  const malformed = [
+    [id, 0, 1, 1, message],
+    [id, 1, 1, 2 ** 53, message],
+    [id, 1, 1, 1, null],
+    [id, 1, 1, 1, { index: 1 }],
+    [id, 1, 1, 1, { ...message, level: -1 }],
+    [id, 1, 1, 1, { ...message, dueMs: 'x' }],
+    [id, 1, 1, 1, { ...message, key: '\ud800' }],
+  ].map((fields) => `R0${Buffer.from(JSON.stringify(fields)).toString('base64url')}`)
+  const inputs = [...malformed, ReceiptHandle].map((each) => ({ QueueUrl: queue.QueueUrl, ReceiptHandle: each }))
+  const errors = (await inOneTurn('DeleteMessage', inputs)).map(({ __type }) => __type)
+  expect(errors).toEqual([...malformed.map(() => 'com.amazonaws.sqs#ReceiptHandleIsInvalid'), undefined])
+  expect(await queue.counts()).toEqual([0, 0, 0])
+})

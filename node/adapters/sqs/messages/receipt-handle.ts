@@ -3,48 +3,52 @@
  * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
  */
 
-import * as z from 'zod'
 import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
+import { parseJson } from '../codec/json.ts'
 
 /** The letter stands for the format of the handle, and the digit for the Raft group of the queue. */
 const PREFIX = 'R0'
 const CHARACTERS_MAX = 4_096
-
-const [positive, count] = [z.int().min(1), z.int().min(0)]
-const name = z.string().refine((value) => !hasLoneSurrogate(value))
-const layout = z.tuple([
-  positive,
-  positive,
-  positive,
-  positive,
-  z.strictObject({
-    index: count,
-    position: count,
-    orderIndex: count.exactOptional(),
-    orderNumber: count.exactOptional(),
-    key: name.exactOptional(),
-    level: count.exactOptional(),
-    list: name.exactOptional(),
-  }),
-])
+/** The fields that the `message` of a receipt may have. */
+const NUMBER_FIELDS = ['index', 'position', 'orderIndex', 'orderNumber', 'level']
+const TEXT_FIELDS = ['key', 'list']
 
 export function receiptHandleOf({ queue, consumer, delivery, attempt, message }: Receipt): string {
   return PREFIX + Buffer.from(JSON.stringify([queue, consumer, delivery, attempt, message])).toString('base64url')
 }
 
+/** Throws unless the cluster would accept the receipt, so that it cannot fail a command that it shares with others. */
 export function receiptOf(handle: string): Receipt {
-  try {
-    if (!handle.startsWith(PREFIX) || handle.length > CHARACTERS_MAX) throw invalidHandle(handle)
-    const json = Buffer.from(handle.slice(PREFIX.length), 'base64url').toString()
-    const [queue, consumer, delivery, attempt, message] = layout.parse(JSON.parse(json))
-    return { queue, consumer, delivery, attempt, message }
-  } catch {
-    throw invalidHandle(handle)
+  const hasForm = handle.startsWith(PREFIX) && handle.length <= CHARACTERS_MAX
+  const fields = hasForm ? parseJson(Buffer.from(handle.slice(PREFIX.length), 'base64url').toString()) : undefined
+  if (Array.isArray(fields) && fields.length === 5) {
+    const [queue, consumer, delivery, attempt, message] = fields
+    if ([queue, consumer, delivery, attempt].every(isPositive) && isMessageHandle(message)) {
+      return { queue, consumer, delivery, attempt, message }
+    }
   }
+  throw new AwsError('ReceiptHandleIsInvalid', `${quoted(handle)} is not a receipt handle.`)
 }
 
-function invalidHandle(handle: string): AwsError {
-  return new AwsError('ReceiptHandleIsInvalid', `${quoted(handle)} is not a receipt handle.`)
+function isMessageHandle(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null || !('index' in value && 'position' in value)) return false
+  for (const name in value) {
+    const field: unknown = value[name as keyof object]
+    if (!(NUMBER_FIELDS.includes(name) ? isCount(field) : TEXT_FIELDS.includes(name) && isText(field))) return false
+  }
+  return true
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isPositive(value: unknown): boolean {
+  return isCount(value) && value > 0
+}
+
+function isText(value: unknown): boolean {
+  return typeof value === 'string' && !hasLoneSurrogate(value)
 }
