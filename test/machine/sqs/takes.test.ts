@@ -135,3 +135,22 @@ describe('a poll without a log entry', () => {
     expect([0, 490, 500].map(isEmpty)).toEqual([true, true, false])
   })
 })
+
+it.each([
+  [6, 'q'],
+  [5, undefined],
+])('In version %i, a receipt names this first queue after two moves and a dead-lettering: %s', (version, first) => {
+  const { client, configure, send, take, runTimers } = takeScene({}, undefined, version)
+  configure('second')
+  configure('third', { maxAttempts: 1 })
+  send('q', {})
+  for (const [queue, to] of [
+    ['q', 'second'],
+    ['second', 'third'],
+  ] as const) {
+    client.control({ type: 'move', queue, to })
+    runTimers(undefined, 1)
+  }
+  const receipts = [...take({ queue: 'third', visibilityTimeoutMs: 0 }), ...take({ queue: 'meshmq.dead-letters' })]
+  expect(receipts.map(({ movedFrom }) => movedFrom)).toEqual([first, first])
+})
