@@ -7,6 +7,9 @@ import { Session } from 'node:inspector/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
+/** V8 does not count the calls of a function that it has optimized or inlined. So the process must not optimize. */
+export const codeRunOptions = ['--no-opt', '--no-maglev']
+
 /** The executed code of one function, without its nested functions. */
 export interface FunctionRun {
   readonly name: string
@@ -19,6 +22,7 @@ export class CodeRun {
   readonly #session = new Session()
 
   /**
+   * The process needs `codeRunOptions`.
    * Has to be called before the code is loaded, since V8 counts blocks only in functions that it compiles afterwards.
    */
   async start(): Promise<void> {

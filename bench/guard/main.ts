@@ -8,7 +8,7 @@ import { parseArgs, promisify } from 'node:util'
 import type { BuildOptions } from 'esbuild'
 import { bundle } from '../../test/simulation/bundle.ts'
 import { v8Options } from './allocations.ts'
-import type { FunctionRun } from './code-run.ts'
+import { codeRunOptions, type FunctionRun } from './code-run.ts'
 import { compare, type Figures, type Row } from './compare.ts'
 import { workloads } from './workloads/index.ts'
 import type { Counts } from './workloads/workload.ts'
@@ -42,7 +42,7 @@ async function withWorkers<Result>(options: BuildOptions, use: (run: Run) => Pro
   const { file, remove } = await bundle('bench/guard/worker.ts', [], options)
   try {
     return await use(async (name, what) => {
-      const args = [...v8Options, file, name, what]
+      const args = [...v8Options, ...(what === 'memory' ? [] : codeRunOptions), file, name, what]
       const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: OUTPUT_BYTES_MAX })
       return JSON.parse(stdout)
     })

@@ -22,7 +22,7 @@ export class RedisConnection {
     return new RedisConnection(socket, server)
   }
 
-  private constructor(socket: Socket, server: string) {
+  constructor(socket: Socket, server: string) {
     this.#socket = socket
     socket.setTimeout(REPLY_TIMEOUT_MS, () => socket.destroy(new Error(`${server} does not reply: ${this.#received}`)))
     socket.on('data', (chunk) => this.#read(chunk.toString('latin1')))

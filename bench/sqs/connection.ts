@@ -22,7 +22,7 @@ export class SqsConnection {
     return new SqsConnection(socket, server)
   }
 
-  private constructor(socket: Socket, server: string) {
+  constructor(socket: Socket, server: string) {
     this.#socket = socket
     this.#head = `POST / HTTP/1.1\r\nhost: ${server}\r\ncontent-type: application/x-amz-json-1.0\r\n`
     socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error(`${server} does not respond`)))

@@ -1,9 +1,13 @@
 import { execFile } from 'node:child_process'
+import { rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { v8Options } from '../../bench/guard/allocations.ts'
-import { charactersRun } from '../../bench/guard/code-run.ts'
+import { charactersRun, codeRunOptions } from '../../bench/guard/code-run.ts'
 import { CODE, compare, MEMORY } from '../../bench/guard/compare.ts'
+import { realDiskFolder } from '../support/place.ts'
 
 const WRITES = 'socket writes'
 const baseline = { node: 20, workloads: { publish: { [CODE]: 100, [MEMORY]: 1000, [WRITES]: 10, timers: 0 } } }
@@ -43,6 +47,27 @@ describe('the guard on the costs per message', () => {
     const functions = [[range(0, 5, 7)], [range(0, 100, 1)], [range(10, 40, 3), range(20, 30, 50)], [range(60, 80, 0)]]
     expect(charactersRun(functions)).toEqual([5 * 7, 45 * 1, 20 * 3 + 10 * 50, 0])
   })
+})
+
+it('the count of executed code includes every call of a function that is hot enough to be optimized', async () => {
+  const folder = realDiskFolder()
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const file = path.join(folder, 'hot.mjs')
+  const hot = `const twice = (n) => 2 * n
+    export function run() { let sum = 0; for (let i = 0; i < 100_000; i++) sum += twice(i); return sum }`
+  writeFileSync(file, hot)
+  const program = `import { CodeRun } from '${new URL('../../bench/guard/code-run.ts', import.meta.url)}'
+    const code = new CodeRun()
+    await code.start()
+    const { run } = await import('${pathToFileURL(file)}')
+    run()
+    await code.reset()
+    run()
+    process.stdout.write(String((await code.take()).find(({ name }) => name === 'twice')?.calls))`
+  const main = path.join(folder, 'main.mjs')
+  writeFileSync(main, program)
+  const args = [...v8Options, ...codeRunOptions, '--import=tsx', main]
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('100000')
 })
 
 describe('the count of allocated bytes', () => {

@@ -1,11 +1,11 @@
 /** Real nodes and clients in one process, with an in-memory environment (environment.ts). */
 import type { Client } from '../../../client/index.ts'
 import { readCheckpoint } from '../../../node/checkpointing/read-checkpoint.ts'
-import { parseNodeOptions } from '../../../node/config/config.ts'
+import { type NodeConfig, parseNodeOptions } from '../../../node/config/config.ts'
 import { GROUP, NodeCore } from '../../../node/core/core.ts'
 import { selfOf } from '../../../node/peers/handshake.ts'
 import { Mesh } from '../../../node/peers/mesh.ts'
-import type { DialHandlers } from '../../../node/peers/mesh-options.ts'
+import type { DialHandlers, PeerSocket } from '../../../node/peers/mesh-options.ts'
 import { openStorage } from '../../../node/storage/open-storage.ts'
 import { MemoryStore } from '../../../node/testing/memory-store.ts'
 import { TestClock } from '../../../node/testing/test-clock.ts'
@@ -17,8 +17,20 @@ const HOUR_MS = 3_600_000
 /** Only an identifier: no socket is opened. */
 const urlOf = (id: string) => `ws://127.0.0.1:${id.slice(1)}`
 
+/** The parts of the leader that an adapter needs. */
+export interface Leader {
+  readonly core: NodeCore
+  readonly config: NodeConfig
+  /** Returns the two ends of a new connection. */
+  socketPair(): PeerSocket[]
+}
+
 /** Handles messages with these clients: one of the leader, and one of another node if there is one. */
-type Handle = (clients: { readonly near: Client; readonly far: Client }) => Promise<(messages: number) => Promise<void>>
+export type Handle = (cluster: {
+  readonly near: Client
+  readonly far: Client
+  readonly leader: Leader
+}) => Promise<(messages: number) => Promise<void>>
 
 export function clusterWorkload(nodes: number, messages: number, begin: Handle): Workload {
   return { messages, start: () => new Cluster(nodes).start(begin) }
@@ -54,20 +66,24 @@ class Cluster {
     const other = cores.find((core) => core !== leader) ?? leader
     const connect = (core: NodeCore, name: string) =>
       connectTo(core, { servers: urlOf('n1'), name, logger: false }, this.#clock, this.#usage)
-    return begin({ near: await connect(leader, 'near'), far: await connect(other, 'far') })
+    const config = this.#configOf(this.#ids[cores.indexOf(leader)]!)
+    return begin({
+      near: await connect(leader, 'near'),
+      far: await connect(other, 'far'),
+      leader: { core: leader, config, socketPair: () => peerSockets(this.#clock, this.#usage) },
+    })
+  }
+
+  #configOf(id: string): NodeConfig {
+    const cluster = Object.fromEntries(this.#ids.map((each) => [each, urlOf(each)]))
+    return parseNodeOptions({ id, listen: '127.0.0.1:0', dataDir: '/', cluster, logger: false })
   }
 
   async #makeNode(id: string): Promise<NodeCore> {
     const clock = this.#clock
     const usage = this.#usage
     const random = this.#random.fork()
-    const config = parseNodeOptions({
-      id,
-      listen: '127.0.0.1:0',
-      dataDir: '/',
-      cluster: Object.fromEntries(this.#ids.map((each) => [each, urlOf(each)])),
-      logger: false,
-    })
+    const config = this.#configOf(id)
     const wallNow = () => clock.wallMs()
     const storage = await openStorage({
       files: new CountingFiles(clock, usage),

@@ -1,0 +1,103 @@
+/**
+ * The workloads that use an adapter of the leader, on sockets in memory. Messages have 128 bytes. The clients' own code
+ * counts too, but it is a small and constant part.
+ */
+import type { Socket } from 'node:net'
+import { batchOf, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { adapterContextOf } from '../../../node/adapter-context.ts'
+import { createHandler as kafka } from '../../../node/adapters/kafka/adapter.ts'
+import { createHandler as redis } from '../../../node/adapters/redis/adapter.ts'
+import type { ProtocolHandler } from '../../../node/adapters/shared/adapter.ts'
+import { adapterServicesOf } from '../../../node/adapters/shared/host.ts'
+import { createHandler as sqs } from '../../../node/adapters/sqs/adapter.ts'
+import { byteSocket } from '../../../test/system/protocols/byte-socket.ts'
+import { RedisConnection } from '../../redis/connection.ts'
+import { SqsConnection } from '../../sqs/connection.ts'
+import type { Handle, Leader } from './cluster.ts'
+
+const NAME = 'orders'
+const BODY = 'x'.repeat(128)
+const BATCH_RECORDS = 100
+const FETCH_BATCHES = 3
+/** The connections of Redis's and SQS's clients. Each has one call in flight. */
+const CONNECTIONS = 10
+
+function servicesOf({ core, config }: Leader) {
+  const context = adapterContextOf(core, () => config.id)
+  return adapterServicesOf({ ...context, config, certificates: undefined, hasCapacity: () => true })
+}
+
+/** Starts the adapter, and returns the clients' ends of `count` connections to it. */
+function connectTo(handler: ProtocolHandler, { config, socketPair }: Leader, count: number): Socket[] {
+  handler.start?.(config.listen)
+  return Array.from({ length: count }, () => {
+    const [client, server] = socketPair()
+    handler.serve(byteSocket(server!))
+    return Object.assign(byteSocket(client!), { setTimeout() {} })
+  })
+}
+
+/** Creates a topic. `produce` appends one batch of records with keys to it. */
+async function openKafka(leader: Leader) {
+  const handler = kafka({ ...servicesOf(leader), options: { advertise: 'n1:9092' } })
+  const client = new WireClient(connectTo(handler, leader, 1)[0]!)
+  await client.createTopic(NAME)
+  const batch = batchOf(Array.from({ length: BATCH_RECORDS }, (_, i) => ({ key: `customer-${i}`, value: BODY })))
+  const produce = async () => {
+    const { errorCode } = await client.produce(NAME, batch)
+    if (errorCode !== 0) throw new Error(`a produce request has failed with the code ${errorCode}`)
+  }
+  return { client, produce }
+}
+
+export const kafkaProduce: Handle = async ({ leader }) => {
+  const { produce } = await openKafka(leader)
+  return async (messages) => {
+    for (let i = 0; i < messages / BATCH_RECORDS; i++) await produce()
+  }
+}
+
+/** Fetches the same batches again and again, from the tail of the partition. */
+export const kafkaFetch: Handle = async ({ leader }) => {
+  const { client, produce } = await openKafka(leader)
+  for (let i = 0; i < FETCH_BATCHES; i++) await produce()
+  const records = FETCH_BATCHES * BATCH_RECORDS
+  const topics = [{ topic: NAME, partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 2 ** 20 }] }]
+  return async (messages) => {
+    for (let i = 0; i < messages / records; i++) {
+      const { responses } = await client.call('Fetch', { minBytes: 1, topics })
+      const bytes = responses[0]!.partitions[0]!.records?.length ?? 0
+      if (bytes < records * BODY.length) throw new Error(`a fetch of ${records} records has only ${bytes} bytes`)
+    }
+  }
+}
+
+/** Calls `call` once for each message, on all connections at the same time. */
+function onEach<C>(connections: readonly C[], call: (connection: C, number: number) => Promise<unknown>) {
+  return async (messages: number) => {
+    const loops = connections.map(async (connection, number) => {
+      for (let i = 0; i < messages / connections.length; i++) await call(connection, number)
+    })
+    await Promise.all(loops)
+  }
+}
+
+export const redisSet: Handle = async ({ leader }) => {
+  const sockets = connectTo(redis({ ...servicesOf(leader), options: {} }), leader, CONNECTIONS)
+  const connections = sockets.map((socket) => new RedisConnection(socket, 'n1'))
+  return onEach(connections, (connection, number) => connection.call(['SET', `key${number}`, BODY]))
+}
+
+/** Each message is sent, received and deleted by single calls. */
+export const sqsSendReceiveDelete: Handle = async ({ leader }) => {
+  const sockets = connectTo(sqs({ ...servicesOf(leader), options: {} }), leader, CONNECTIONS)
+  const connections = sockets.map((socket) => new SqsConnection(socket, '127.0.0.1'))
+  const { QueueUrl } = await connections[0]!.call<{ QueueUrl: string }>('CreateQueue', { QueueName: NAME })
+  return onEach(connections, async (connection) => {
+    await connection.call('SendMessage', { QueueUrl, MessageBody: BODY })
+    const { Messages } = await connection.call<{ Messages: { ReceiptHandle: string }[] }>('ReceiveMessage', {
+      QueueUrl,
+    })
+    await connection.call('DeleteMessage', { QueueUrl, ReceiptHandle: Messages[0]!.ReceiptHandle })
+  })
+}
