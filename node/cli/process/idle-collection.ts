@@ -2,6 +2,9 @@
  * Collects the garbage of a node's process when its load has ended (docs/internals/adr/0025). V8 collects only while a
  * process allocates, so an idle node would keep the buffers of its last messages.
  *
+ * A forced collection also discards optimized code, so the next few thousand messages take 1.4 times the CPU time. A
+ * node therefore collects only if its load has left many bytes in buffers.
+ *
  * The collection affects the whole process. So only `meshmq start` does this, and an embedded node does not.
  */
 import { performance } from 'node:perf_hooks'
@@ -20,13 +23,16 @@ const IDLE_UTILIZATION = 0.05
 const COLLECTIONS = 3
 /** A larger heap is not collected when idle, because a collection pauses the node for about 2 ms per MiB. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
+/** The load must leave at least this many bytes in buffers, whether they are garbage or not. */
+const BUFFER_BYTES_MIN = 16 * 1024 * 1024
 
 /** Decides at each periodic check whether to force a garbage collection. A few are due after load has ended. */
 export class IdleCollections {
   #left = 0
 
-  isDue(utilization: number, heapBytes: number): boolean {
+  isDue(utilization: number, heapBytes: number, bufferBytes: number): boolean {
     if (utilization >= IDLE_UTILIZATION) this.#left = COLLECTIONS
+    else if (this.#left === COLLECTIONS && bufferBytes < BUFFER_BYTES_MIN) this.#left = 0
     else if (this.#left > 0 && heapBytes <= HEAP_BYTES_MAX) return this.#left-- > 0
     return false
   }
@@ -46,7 +52,8 @@ export function collectWhenIdle(): void {
   let before = performance.eventLoopUtilization()
   every(backgroundClock, PERIOD_MS, () => {
     const { utilization } = performance.eventLoopUtilization(before)
-    if (collections.isDue(utilization, getHeapStatistics().used_heap_size)) {
+    const heap = getHeapStatistics()
+    if (collections.isDue(utilization, heap.used_heap_size, heap.external_memory)) {
       collect ??= loadCollector()
       collect()
     }
