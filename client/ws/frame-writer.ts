@@ -18,6 +18,11 @@ import { maskWithNewKey } from './frame-mask.ts'
 const BATCH_BYTES_MAX = 4095
 /** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
 const PAYLOAD_AT = 16
+/**
+ * A smaller copy of a frame gets a new buffer. Reuse needs a callback of the write, for which Node schedules a tick,
+ * and that costs more than a small buffer.
+ */
+const REUSED_BYTES_MIN = 16 * 1024
 /** A part of a frame below this size is copied, which costs less than passing one more buffer to the write. */
 const VIEW_BYTES_MIN = 32 * 1024
 /**
@@ -100,7 +105,8 @@ export class FrameWriter {
     const factor = this.#net.writableLength < LAGGING_BYTES ? VIEW_OVERHEAD_FACTOR_MAX : LAGGING_OVERHEAD_FACTOR_MAX
     const views = isMasked ? [] : parts.filter((part) => isWrittenAsView(part, factor))
     const size = PAYLOAD_AT + length - lengthOfParts(views)
-    const copy = size > BATCH_BYTES_MAX ? takeBuffer(size) : Buffer.allocUnsafe(size)
+    const isReused = size >= REUSED_BYTES_MIN
+    const copy = isReused ? takeBuffer(size) : Buffer.allocUnsafe(size)
     const chunks: Uint8Array[] = []
     let from = PAYLOAD_AT - headerBytesOf(length, isMasked)
     let at = PAYLOAD_AT
@@ -122,7 +128,7 @@ export class FrameWriter {
     const last = chunks.pop()!
     for (const chunk of chunks) this.#net.write(chunk)
     // The buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
-    this.#net.write(last, (error) => error ?? releaseBuffer(copy))
+    this.#net.write(last, isReused ? (error) => error ?? releaseBuffer(copy) : undefined)
   }
 
   /** Writes the batch to the corked stream, which holds it until the flush, since more bytes follow. */

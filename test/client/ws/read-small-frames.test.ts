@@ -22,7 +22,7 @@ function frame(first: number, payload: Uint8Array, isMasked: boolean, lengthByte
 /** Messages and control frames, each as a list of frames. Their payloads look like small frames themselves. */
 function messages(isMasked: boolean) {
   const inner = frame(FINAL | BINARY, Buffer.of(7), isMasked)
-  const size = fc.oneof(fc.nat(20), fc.constantFrom(125, 126, 127, 300, 1024, 1025, 66_000))
+  const size = fc.oneof(fc.nat(20), fc.constantFrom(125, 126, 127, 300, 1024, 1025, 65_535, 66_000))
   const payload = size.map((bytes) => Buffer.alloc(bytes, inner))
   const ping = frame(FINAL | PING, inner, isMasked)
   const whole = fc
