@@ -111,13 +111,13 @@ it('The error of one connection is its own', async () => {
   expect(outcomes).toEqual(['ERR', 1, 'OOM', 'WRONGTYPE', 'ERR', 'ERR', 'WRONGTYPE', 'OK'])
 })
 
-it('Merged commands that do not all fit are applied as far as they do', async () => {
-  const [all, stream, bound] = [await clients(6), newKey(), newKey()]
+it('A command is not refused because it was merged with one that does not fit', async () => {
+  const [all, stream, bound] = [await clients(4), newKey(), newKey()]
   const queue = (await sdk()).queue(bound)
-  await queue.declare({ maxLength: 2, overflow: 'reject' })
+  await queue.declare({ maxBytes: 500, overflow: 'reject' })
   await queue.bind(stream)
-  const outcomes = await Promise.all(all.map((redis) => outcomeOf(redis.xadd(stream, '*', 'f', 'v'))))
-  expect([outcomes.filter((each) => each === 'OOM').length, await all[0]!.xlen(stream)]).toEqual([4, 2])
+  const calls = all.map((redis, i) => redis.xadd(stream, '*', 'f', 'v'.repeat(i % 2 === 0 ? 1 : 1000)).then(() => 'OK'))
+  expect(await Promise.all(calls.map(outcomeOf))).toEqual(['OK', 'OOM', 'OK', 'OOM'])
 })
 
 it('Each connection has its own database and its own permissions', async () => {
