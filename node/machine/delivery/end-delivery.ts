@@ -56,9 +56,12 @@ export function requeueDelivered(
 ): void {
   const { open, queue } = consumer
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
+  // Messages with different metadata are requeued one by one, and must not each search for the end of their range.
+  let sameEnd = handedOver === undefined ? endRow : firstRow
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
+    if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)
     const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRange(handedOver, open.deliveryAt(row)))
-    const range = open.rangeAt(row, handedOver === undefined ? endRow : sameRangeEnd(open, handedOver, row, endRow))
+    const range = open.rangeAt(row, sameEnd)
     if (!isHandedOver) requeue(context, queue, { ...range, attempts: range.attempts - 1 }, how.dueMs, true)
     else if (!context.state.rules.countsFailures) requeue(context, queue, range, how.dueMs)
     else applyFault(context, consumer, row, range, how, firstRow)

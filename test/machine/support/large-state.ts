@@ -214,7 +214,7 @@ export function largeState(size: number) {
     purgeQueue: [{ queue: 'keys' }, { queue: 'taken', detached: true }],
     deleteExchange: [{ exchange: 'fan' }],
     deleteStream: [{ stream: 'long' }],
-    cancel: [{ consumer: holder }],
+    cancel: [{ consumer: holder, touched: [[2, size]] }],
     deleteQueue: [{ queue: 'target' }, { queue: 'held' }],
     closeSession: [{}],
   }
