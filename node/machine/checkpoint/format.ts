@@ -364,6 +364,8 @@ export class ChunkReader {
 
   text(): string {
     const length = this.integer()
+    // Many columns are mostly empty, and a call of the decoder costs as much as the rest of a small row.
+    if (length === 0) return ''
     this.#need(length)
     const start = this.#at
     this.#at += length

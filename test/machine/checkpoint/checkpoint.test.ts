@@ -128,10 +128,12 @@ describe('a machine restored in the middle of work', () => {
     const world = new MirroredWorld()
     const clients = Array.from({ length: 18 }, () => world.open({ leaseMs: NEVER_MS }))
     clients[0]!.queue('q', 'a')
-    for (const client of clients) {
-      const consume = { type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: NEVER_MS } as const
-      world.apply(...Array.from({ length: 1000 }, () => client.controlFrame(consume)))
-    }
+    const consume = { type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: NEVER_MS } as const
+    applyInFullEntries(
+      world,
+      clients.flatMap((client) => Array.from({ length: 1000 }, () => client.controlFrame(consume))),
+    )
+    expect(world.machine.queues.stats('q')!.consumers).toBe(18_000)
     clients[0]!.publish(...topics(3000))
     clients[1]!.control({ type: 'deleteQueue', queue: 'q' })
     expect(world.machine.nextTimerMs()).toBe(world.machine.timeMs)
@@ -142,10 +144,11 @@ describe('a machine restored in the middle of work', () => {
   it('continues to delete the exclusive queues of ended sessions', () => {
     const world = new MirroredWorld()
     const clients = Array.from({ length: 17 }, () => world.open())
-    for (const [n, client] of clients.entries()) {
+    const declarations = clients.flatMap((client, n) => {
       const declare = (i: number) => client.controlFrame({ type: 'declareQueue', queue: `q${n}.${i}`, exclusive: true })
-      world.apply(...Array.from({ length: 1000 }, (_, i) => declare(i)))
-    }
+      return Array.from({ length: 1000 }, (_, i) => declare(i))
+    })
+    applyInFullEntries(world, declarations)
     world.apply(...clients.map((client) => client.controlFrame({ type: 'closeSession' })))
     const left = world.machine.queues.names()
     expect(left.length).toBe(17_000 - WORK_PER_ENTRY_MAX)
@@ -183,6 +186,13 @@ describe('a machine restored in the middle of work', () => {
     expect(deliveriesOf(effects).length).toBeGreaterThan(0)
   })
 })
+
+/** A mirrored world writes and reads the whole state after each entry, so a large state is built with few entries. */
+function applyInFullEntries(world: World, frames: readonly TestFrame[]): void {
+  for (let at = 0; at < frames.length; at += limits.entryFramesMax) {
+    world.apply(...frames.slice(at, at + limits.entryFramesMax))
+  }
+}
 
 /** Sessions that are opened by one entry, on boot 1 of n1. */
 function openMany(world: World, count: number): number[] {
