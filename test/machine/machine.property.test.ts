@@ -4,6 +4,7 @@ import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { fc, runs } from '../support/property.ts'
 import { PRODUCER_SECTIONS, withProducers } from './kafka/producers/all-sections.ts'
 import { Coverage } from './random/coverage.ts'
+import { directedAt } from './random/directed.ts'
 import { randomOf } from './random/log.ts'
 import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
@@ -13,9 +14,12 @@ import { SHARING_SECTIONS, withSharing } from './streams/all-sections.ts'
 import { applyToBoth, applyWithFewComparisons } from './support/beside-model.ts'
 import { expectStreamReferences } from './support/streams.ts'
 
-/** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
-const BATCH_LOGS = 10
-const BATCHES_MAX = 80
+/**
+ * Logs are added in batches until they have reached everything, and each batch is directed at the cases that are still
+ * missing. So a change of the machine needs no other seed.
+ */
+const BATCH_LOGS = 3
+const BATCHES_MAX = 250
 const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
@@ -28,7 +32,10 @@ describe('random logs of all features together', () => {
     const coverage = new Coverage()
     let checkpoints: Restart[] = []
     let isSearching = false
-    const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
+    // It changes only between batches, so that a log that has failed is the same while it is shrunk.
+    let wanted: readonly string[] = []
+    const property = fc.property(logAndUpgrades, (drawn) => {
+      const { log, upgrades } = isSearching ? directedAt(wanted, drawn) : drawn
       const missingBefore = coverage.missing.size
       const applied = (isSearching ? applyWithFewComparisons : applyToBoth)(
         log,
@@ -44,7 +51,7 @@ describe('random logs of all features together', () => {
       const addsCase = coverage.missing.size < missingBefore
       if (isSearching && addsCase) applyToBoth(log, undefined, upgrades)
       if (isSearching && !addsCase && !coverage.lacksSectionPairs) return
-      const restarts = applyWithRestarts(applied, randomOf(log))
+      const restarts = applyWithRestarts(applied, randomOf(drawn.log))
       for (const each of restarts) coverage.seeCheckpoint(each)
       checkpoints.push(...restarts.filter(({ version }) => version >= 4))
     })
@@ -68,6 +75,7 @@ describe('random logs of all features together', () => {
     const { seed = Date.now() } = fc.readConfigureGlobal()
     for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
+      wanted = [...coverage.missing]
       fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
       produceSome()
       overloadSome()

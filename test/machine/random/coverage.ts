@@ -16,7 +16,7 @@ import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream }
 import { NO_SESSION, PRODUCER_COMMANDS } from '../model/state.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
-import { attributesOf } from '../support/frames.ts'
+import { attributesOf, type TestFrame } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
 import { Chooser } from './draws.ts'
 import { nodeRows } from './log.ts'
@@ -209,7 +209,7 @@ export class Coverage {
   seeLog({ frames, versions, effects, machine }: Applied): void {
     for (const [i, version] of versions.entries()) this.missing.delete(versionsText(versions[i - 1] ?? 0, version))
     for (const sent of frames) {
-      if (sent.isAccepted && sent.version === MACHINE_VERSION) this.#see(rowsOf(sent))
+      if (sent.isAccepted && sent.version === MACHINE_VERSION) this.#see(rowsOf(sent.frame))
       this.#see(
         texts(
           'a stream got a message with',
@@ -254,7 +254,7 @@ function countsOf(result: Readonly<Record<string, unknown>> = {}): string[] {
   )
 }
 
-function versionsText(from: number, to: number): string {
+export function versionsText(from: number, to: number): string {
   return from === to ? `entries of version ${to}` : `an upgrade from version ${from} to ${to}`
 }
 
@@ -313,7 +313,7 @@ function sourcesOf({ frame, isAccepted }: SentFrame, i: number): string[] {
 }
 
 /** The rows that a frame has drawn. */
-function rowsOf({ frame }: SentFrame): string[] {
+export function rowsOf(frame: TestFrame): string[] {
   if (frame.kind === 'settle')
     return texts(
       'settle outcome',

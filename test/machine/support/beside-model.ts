@@ -35,6 +35,14 @@ const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
 /** The end of every log: time stands still for an entry, then it passes without frames. */
 const QUIET: LogEntry[] = [0, 0, 500].map((elapsedMs) => ({ elapsedMs, jumpMs: 0, operations: [] }))
 
+/** An entry whose frames a test chooses, instead of drawing them from operations. */
+export interface DirectedEntry {
+  readonly elapsedMs: number
+  readonly frames: (model: Model) => Iterable<TestFrame>
+}
+
+export type Log = readonly (LogEntry | DirectedEntry)[]
+
 /** From the entry `at` on, the rules of `version` hold. */
 export interface Upgrade {
   readonly at: number
@@ -72,7 +80,7 @@ type Observer = (machine: Machine, model: Model, index: number) => void
 const COMPARE_EVERY = 8
 
 /** Applies the log to both, compares their effects and states, and calls `after` with both after every entry. */
-export function applyToBoth(log: readonly LogEntry[], after: Observer = () => {}, upgrades: Upgrades = []): Applied {
+export function applyToBoth(log: Log, after: Observer = () => {}, upgrades: Upgrades = []): Applied {
   return write(log, upgrades, (machine, model, index) => {
     if (model.frame >= 0 || index % COMPARE_EVERY === 0) compareStates(machine, model)
     after(machine, model, index)
@@ -83,11 +91,7 @@ export function applyToBoth(log: readonly LogEntry[], after: Observer = () => {}
  * Like `applyToBoth`, but takes little more than half the time. It also compares the effects of every entry, but the
  * states only at every `COMPARE_EVERY`th entry and at the end.
  */
-export function applyWithFewComparisons(
-  log: readonly LogEntry[],
-  after: Observer = () => {},
-  upgrades: Upgrades = [],
-): Applied {
+export function applyWithFewComparisons(log: Log, after: Observer = () => {}, upgrades: Upgrades = []): Applied {
   return write(log, upgrades, (machine, model, index) => {
     if (index % COMPARE_EVERY === 0) compareStates(machine, model)
     after(machine, model, index)
@@ -95,12 +99,12 @@ export function applyWithFewComparisons(
 }
 
 /** The entries of the log, for tests of the machine alone. */
-export function entriesOf(log: readonly LogEntry[], upgrades: Upgrades = []): readonly Uint8Array[] {
+export function entriesOf(log: Log, upgrades: Upgrades = []): readonly Uint8Array[] {
   return write(log, upgrades, () => {}).entries
 }
 
 /** What an operation means depends on the model, and the model follows the machine. So this needs both. */
-function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): Applied {
+function write(log: Log, upgrades: Upgrades, after: Observer): Applied {
   const machine = new Machine()
   const model = new Model()
   const entries: Uint8Array[] = []
@@ -179,9 +183,14 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
   }
   applyEntry(1, opening(model))
   let isSetUp = false
-  for (const { elapsedMs, jumpMs, operations } of [...log, ...QUIET]) {
+  for (const entry of [...log, ...QUIET]) {
+    if ('frames' in entry) {
+      applyEntry(entry.elapsedMs, entry.frames(model))
+      continue
+    }
+    const { elapsedMs, jumpMs, operations } = entry
     if (!isSetUp && model.machineVersion >= 4 && operations.length > 0) {
-      applyEntry(1, openingOfVersion4(model, randomOf(log)))
+      applyEntry(1, openingOfVersion4(model, randomOf(log.filter((each) => 'operations' in each))))
       isSetUp = true
     }
     clockAheadMs += jumpMs

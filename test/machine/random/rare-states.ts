@@ -1,0 +1,166 @@
+/** Short sequences of entries that lead to the states which random operations rarely reach (directed.ts). */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import { storeDestination } from '../../../wire/model/stream.ts'
+import type { Model } from '../model/model.ts'
+import { isOpen, type ModelSession } from '../model/state.ts'
+import type { DirectedEntry } from '../support/beside-model.ts'
+import type { TestFrame } from '../support/frames.ts'
+import { latestBoot } from './opening.ts'
+import { settingValues } from './settings.ts'
+
+const LONG_MS = 60_000
+const USER = 'cat'
+
+/** Makes the next frame of a session. The model must have applied the one before. */
+function senderOf(session: ModelSession) {
+  const stamp = () => ({ session: session.id, epoch: session.to!.epoch, seen: 0, sequence: session.lastSequence + 1 })
+  return {
+    session,
+    control: (command: ControlCommand): TestFrame => ({ kind: 'control', ...stamp(), command }),
+    publish: (topics: string[], attributes: MessageAttributes = {}): TestFrame => {
+      return { kind: 'publish', ...stamp(), topics, attributes }
+    },
+  }
+}
+
+type Sender = ReturnType<typeof senderOf>
+
+/** Opens a session. It is on a node of its own, which random operations do not restart. */
+function* newSender(model: Model, user?: string): Generator<TestFrame, Sender> {
+  const client = { nonce: model.generatedId() + 100, connection: 1, name: 's', leaseMs: 409, detachGraceMs: 0 }
+  const boot = { node: 'n4', bootId: latestBoot(model, 'n4') }
+  yield { kind: 'node', command: { type: 'openSession', ...client, ...boot, ...(user && { user }) } }
+  return senderOf(model.sessions.at(-1)!)
+}
+
+/** An attached session without a user, which may do everything. Opens one if there is none. */
+export function* senderIn(model: Model): Generator<TestFrame, Sender> {
+  const session = model.sessions.find(({ to, user }) => to !== undefined && user === '')
+  return session === undefined ? yield* newSender(model) : senderOf(session)
+}
+
+function entry(frames: (sender: Sender, model: Model) => Iterable<TestFrame>, elapsedMs = 1): DirectedEntry {
+  return {
+    elapsedMs,
+    *frames(model) {
+      yield* frames(yield* senderIn(model), model)
+    },
+  }
+}
+
+/** Creates a queue with two messages. */
+function filled(queue: string, settings: QueueSettings): DirectedEntry {
+  return entry(function* ({ control, publish }) {
+    yield control({ type: 'configureQueue', queue, settings })
+    yield publish([`#${queue}`, `#${queue}`])
+  })
+}
+
+/** A new session consumes from the queue. */
+function consumed(queue: string): DirectedEntry {
+  return {
+    elapsedMs: 1,
+    *frames(model) {
+      const { control } = yield* newSender(model)
+      yield control({ type: 'consume', queue, prefetch: 1, visibilityTimeoutMs: LONG_MS })
+    },
+  }
+}
+
+/** One frame about a message of the queue that is in flight, if there is one. */
+function inFlight(queue: string, frame: (session: ModelSession, consumer: number, delivery: number) => TestFrame) {
+  return entry((_, model) => {
+    const state = model.messages.filter(isOpen).find((each) => each.queue.name === queue)?.state
+    return state?.consumer.session.to ? [frame(state.consumer.session, state.consumer.id, state.delivery)] : []
+  })
+}
+
+/** A new session gets a message of the queue, and loses its connection. */
+function crashed(queue: string): DirectedEntry[] {
+  const crash = inFlight(queue, ({ id, to }) => ({
+    kind: 'node',
+    command: { type: 'detach', session: id, epoch: to!.epoch },
+  }))
+  return [consumed(queue), crash, entry(() => [])]
+}
+
+const failure = inFlight('poison', ({ id, to }, consumer, firstDelivery) => {
+  const items = [{ consumer, firstDelivery, count: 1, outcome: SettleOutcome.failed, ms: 0 }]
+  return { kind: 'settle', session: id, epoch: to!.epoch, tag: 0, seen: 0, items }
+})
+
+/** The user, who may use the names that begin with `own.`, gives a command. */
+function byUser(command: ControlCommand): DirectedEntry {
+  return entry(function* ({ control }, model) {
+    yield control({ type: 'setUser', user: USER, rights: { queues: ['own.#'] } })
+    const sender = yield* newSender(model, USER)
+    yield sender.control(command)
+  })
+}
+
+/** The messages of a new queue expire into the queue `expired`. */
+function expired(queue: string): DirectedEntry[] {
+  return [
+    entry(({ control }) => [control({ type: 'declareQueue', queue: 'expired' })]),
+    filled(queue, { ttlMs: 0, deadLetter: 'expired' }),
+    entry(() => [], 5),
+  ]
+}
+
+/** `reaches` matches the descriptions of cases in coverage.ts. Random settings may keep a scene from its goal. */
+export const scenes: readonly { readonly reaches: RegExp; readonly entries: readonly DirectedEntry[] }[] = [
+  {
+    reaches: /^a suspect/,
+    entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure],
+  },
+  {
+    reaches: /\bbursts\b|has reached its rate/,
+    entries: [filled('slow', { rate: { count: 1, perMs: LONG_MS } }), consumed('slow')],
+  },
+  { reaches: /^one consumer gets all/, entries: [filled('single', { singleActive: true }), consumed('single')] },
+  { reaches: /^the settings of a protocol/, entries: [filled('tagged', { protocol: settingValues.protocol.at(-1)! })] },
+  {
+    reaches: /^a user redrives/,
+    entries: [...expired('own.queue'), byUser({ type: 'redrive', queue: 'expired', perSecond: 3 })],
+  },
+  {
+    reaches: /^a stream counts for a user/,
+    entries: [byUser({ type: 'declareStream', stream: 'own.stream', retention: {} })],
+  },
+  {
+    reaches: /^a result with orphaned/,
+    entries: [
+      ...expired('deleted'),
+      entry(function* ({ control }, model) {
+        yield control({ type: 'deleteQueue', queue: 'deleted' })
+        const letters = model.messages.filter(({ queue }) => queue.name === 'expired')
+        const messages = letters.flatMap((each) => model.handleOf(each) ?? [])
+        yield control({ type: 'redriveMessages', queue: 'expired', messages })
+      }),
+    ],
+  },
+  {
+    reaches: /^a value of a store has expired/,
+    entries: [
+      entry(function* ({ control, publish }) {
+        yield control({ type: 'declareStream', stream: 'cache', retention: {}, latest: true, maxKeys: 3 })
+        yield publish([storeDestination('cache')], { stream: 'cache', key: 'k', ttlMs: 30 })
+      }),
+    ],
+  },
+  {
+    reaches: /^a group is full/,
+    entries: [
+      entry(function* ({ control, publish }) {
+        yield control({ type: 'declareStream', stream: 'events', retention: {}, bind: ['event'] })
+        const settings = { maxLength: 1, overflow: 'reject' } as const
+        yield control({ type: 'declareGroup', stream: 'events', queue: 'events.g', settings })
+        yield publish(['event', 'event'])
+      }),
+      ...crashed('events.g'),
+    ],
+  },
+]
