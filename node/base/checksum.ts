@@ -1,10 +1,24 @@
 /** The CRC-32 of the log's records and of the pages of stream segments. */
+import { createRequire } from 'node:module'
 import { crc32 as zlibCrc32 } from 'node:zlib'
-import { crc32 as simdCrc32 } from '@node-rs/crc32'
+import type * as Addon from '@node-rs/crc32'
 
 /** Both implementations give the same values. From this size on, the addon is 1.7 to 3 times as fast as zlib. */
-const SIMD_BYTES_MIN = 2_048
+const ADDON_BYTES_MIN = 2_048
+
+let largeCrc32: ((bytes: Uint8Array, seed: number) => number) | undefined
 
 export function crc32(bytes: Uint8Array, seed = 0): number {
-  return bytes.length < SIMD_BYTES_MIN ? zlibCrc32(bytes, seed) : simdCrc32(bytes, seed)
+  if (bytes.length < ADDON_BYTES_MIN) return zlibCrc32(bytes, seed)
+  largeCrc32 ??= loadAddon() ?? zlibCrc32
+  return largeCrc32(bytes, seed)
+}
+
+/** The addon's binary is an optional package, which does not exist for every platform. A node must run without it. */
+function loadAddon(): typeof Addon.crc32 | undefined {
+  try {
+    return (createRequire(import.meta.url)('@node-rs/crc32') as typeof Addon).crc32
+  } catch {
+    return undefined
+  }
 }
