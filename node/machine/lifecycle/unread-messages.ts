@@ -15,7 +15,9 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
     const partition = stream.partitions[number]
     if (partition === undefined || offset < Math.max(partition.first, cursor.offsetOf(number))) return false
     if (cursor.unmatched.count(number, offset, offset + 1) > 0) return false
-    return offset < partition.next && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
+    // A record of an open Kafka transaction is not a message yet, and may never become one.
+    const isConfirmed = offset < partition.stable || partition.countFrom(offset) > partition.countFrom(offset + 1)
+    return isConfirmed && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
   }
   const { index, position, dueMs, isByClock } = unread
   const { first } = stream.delays[isByClock ? 'wall' : 'machine'].ranges

@@ -120,3 +120,21 @@ describe.each(['the tail', 'segments'])('in %s', (place) => {
     expect([lag, oldestMs]).toEqual([0, undefined])
   })
 })
+
+it('A group lists and removes the confirmed messages behind an open transaction, but not its records', async () => {
+  const [kafka, sdk, topic] = [await wireClientOf(mesh()), await mesh().client('n1'), newName()]
+  await kafka.createTopic(topic, 1)
+  const group = sdk.stream(topic).group('g')
+  await group.declare()
+  const producer = await producerOf(kafka)
+  await producer.add(topic)
+  await producer.produce(topic, [{ value: 'a' }, { value: 'b' }])
+  await kafka.produce(topic, [{ value: 'c' }])
+  const { messages } = await group.list()
+  expect(await Promise.all(messages.map(({ id }) => group.remove(id)))).toEqual([true])
+  await producer.end(false)
+  await kafka.produce(topic, [{ value: 'd' }])
+  expect(await group.lag()).toMatchObject({ messages: 1, missed: 0 })
+  await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset: 4 }] }] })
+  expect(await group.lag()).toMatchObject({ messages: 1, missed: 0 })
+})
