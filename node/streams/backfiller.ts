@@ -19,16 +19,14 @@ import {
   envelopeDestination,
   isInSpans,
   matchesAny,
-  type ScanPlan,
   type StreamGroupsView,
   type StreamsView,
   spanAround,
 } from '../machine/index.ts'
 import type { GroupBackfiller } from '../replica/ports.ts'
 import { isSkippedWhole, readDecoded } from './decoded-read.ts'
-import type { StoredRange } from './record.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
-import { scanResultOf } from './topic-scan.ts'
+import { scanTopics } from './topic-scan.ts'
 
 /** The most bytes that one backfill copies from a segment to a group's queue. A larger message is copied alone. */
 const BACKFILL_BYTES_MAX = 512 * 1024
@@ -127,32 +125,32 @@ export class Backfiller implements GroupBackfiller {
   }
 
   /** Resolves to undefined if this node no longer leads, or a page is not available yet. The next `check` retries. */
-  async #read(
-    { segment, offset }: ScanPlan,
-    keepsBatch: (range: StoredRange) => boolean,
-  ): Promise<SegmentRead | undefined> {
-    const wanted = { segment, offset, bytesMax: BACKFILL_BYTES_MAX, countMax: BACKFILL_MESSAGES_MAX, keepsBatch }
-    const read = await readDecoded(this.#options.reader, wanted).catch((error) => {
+  async #awaitRead<Result>(reading: Promise<Result>): Promise<Result | undefined> {
+    const result = await reading.catch((error) => {
       if (!(error instanceof MeshError)) throw error
       return undefined
     })
-    return this.#isLeading ? read : undefined
+    return this.#isLeading ? result : undefined
   }
 
   async #scan(id: number): Promise<void> {
-    const { group, machine } = this.#options
+    const { group, machine, reader } = this.#options
     const plan = machine.streamGroups.planScan(id)
-    const read = plan && (await this.#read(plan, () => true))
-    if (plan === undefined || read === undefined) return
-    await this.#propose([encodeNodeCommand(group, scanResultOf(plan, read))], () => {
+    const report = plan && (await this.#awaitRead(scanTopics(reader, plan)))
+    if (plan === undefined || report === undefined) return
+    await this.#propose([encodeNodeCommand(group, report)], () => {
       const next = machine.streamGroups.planScan(id)
       return next?.revision !== plan.revision || next.partition !== plan.partition || next.offset !== plan.offset
     })
   }
 
   async #backfill(plan: BackfillPlan): Promise<void> {
-    const { group, machine } = this.#options
-    const read = await this.#read(plan, (range) => isSkippedWhole(range, plan.skipped))
+    const { group, machine, reader } = this.#options
+    const { segment, offset, skipped } = plan
+    const limits = { bytesMax: BACKFILL_BYTES_MAX, countMax: BACKFILL_MESSAGES_MAX }
+    const read = await this.#awaitRead(
+      readDecoded(reader, { segment, offset, ...limits, keepsBatch: (range) => isSkippedWhole(range, skipped) }),
+    )
     if (read === undefined) return
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {

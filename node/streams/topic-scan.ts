@@ -3,24 +3,37 @@
  * machine cannot do that itself, since it does not know the topics of sealed messages.
  */
 import { isInSpans, matchesAny, type NodeCommand, type ScanPlan, spanAround } from '../machine/index.ts'
-import type { SegmentRead } from './segment-reader.ts'
+import type { SegmentReader } from './segment-reader.ts'
 
-/** Returns the command that reports the unmatched messages among those that were read. Lost messages count as matching. */
-export function scanResultOf(plan: ScanPlan, read: SegmentRead): NodeCommand {
-  const { queue, revision, partition, match, skipped, offset: first } = plan
+const READ_BYTES = 512 * 1024
+/** One report needs a log entry, so it covers several reads. Backfills wait meanwhile, which limits their number. */
+const READS_MAX = 16
+const SPANS_MAX = 1_024
+
+/**
+ * Reads the next messages of the plan, and returns the command that reports the unmatched ones. Lost messages count as
+ * matching. Rejects as the reader does.
+ */
+export async function scanTopics(reader: Pick<SegmentReader, 'read'>, plan: ScanPlan): Promise<NodeCommand> {
+  const { queue, revision, partition, segment, match, skipped, offset: first } = plan
   const unmatched: [number, number][] = []
-  let next = 'lostUntil' in read ? Math.min(plan.end, read.lostUntil) : first
-  for (const { offset, count, envelope, isMarker } of 'ranges' in read ? read.ranges : []) {
-    const isUnmatched = !isMarker && !matchesAny(match, envelope.topic)
-    for (const rangeEnd = Math.min(plan.end, offset + count); next < rangeEnd; ) {
-      const end = Math.min(rangeEnd, spanAround(skipped, next)[1])
-      // The backlog already leaves out aborted and deleted messages.
-      if (isUnmatched && !isInSpans(skipped, next)) {
-        const last = unmatched.at(-1)
-        if (last?.[1] === next) last[1] = end
-        else unmatched.push([next, end])
+  let next = first
+  const mayContinue = (end: number) => next < Math.min(plan.end, end) && unmatched.length < SPANS_MAX
+  for (let reads = 0; reads < READS_MAX && mayContinue(plan.end); reads++) {
+    const read = await reader.read(segment, next, READ_BYTES, Number.POSITIVE_INFINITY)
+    if ('lostUntil' in read) next = Math.min(plan.end, read.lostUntil)
+    for (const { offset, count, envelope, isMarker } of 'ranges' in read ? read.ranges : []) {
+      const isUnmatched = !isMarker && !matchesAny(match, envelope.topic)
+      while (mayContinue(offset + count)) {
+        const end = Math.min(plan.end, offset + count, spanAround(skipped, next)[1])
+        // The backlog already leaves out aborted and deleted messages.
+        if (isUnmatched && !isInSpans(skipped, next)) {
+          const last = unmatched.at(-1)
+          if (last?.[1] === next) last[1] = end
+          else unmatched.push([next, end])
+        }
+        next = end
       }
-      next = end
     }
   }
   return { type: 'topicsScanned', queue, revision, partition, first, end: next, unmatched }

@@ -97,3 +97,12 @@ it('answers a receive as soon as the last segment has turned out to have nothing
   await group.declare({ match: 'paid' })
   expect(await group.receive()).toEqual([])
 })
+
+it('checks more alternating topics than one report of the leader holds', async () => {
+  await stream.declare({ retention: 'forever', segmentBytes: 4 * 1024 * 1024, partitions: 2 })
+  const topics = Array.from({ length: 6_000 }, (_, i) => (i % 2 === 0 ? 'paid' : 'created'))
+  await Promise.all(topics.map((topic) => stream.append(topic, 'x'.repeat(200), { key: 'one partition' })))
+  await group.declare({ match: 'paid' })
+  await mesh.advance(0)
+  expect((await group.lag()).messages).toBe(3_000)
+})
