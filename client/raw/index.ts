@@ -4,6 +4,7 @@
 
 export type { ReceivedMessage } from '../consume/sqs-receives.ts'
 export { accepted, type Settlement } from '../message/settlement.ts'
+export type { BatchAck } from '../publish/pending-batch.ts'
 export type { Packed, PositionAck } from '../publish/pending-items.ts'
 export { RawClient } from './raw-client.ts'
 export type { RawConsumer } from './raw-consumer.ts'

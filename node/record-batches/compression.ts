@@ -7,6 +7,7 @@ import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
+const GZIP = 1
 const LZ4 = 3
 export const ZSTD = 4
 
@@ -62,13 +63,16 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
 }
 
 /**
- * Whether all nodes and consumers can decompress these bytes, given that this node can. Node's own Zstandard accepts
- * frames that are beyond the limits of the fallback library, and Kafka's Java client reads no LZ4 frame whose blocks
- * depend on each other.
+ * Whether all nodes and consumers can decompress these bytes, given that this node has got `inflatedBytes` from them.
+ * Some clients read only one gzip member, or reject bytes after an LZ4 frame. Kafka's Java client reads no LZ4 frame
+ * whose blocks depend on each other. Node's own Zstandard accepts frames that exceed the limits of the fallback library.
  */
-export function isPortable(codec: number, bytes: Buffer): boolean {
-  if (codec === LZ4) return (bytes[LZ4_FLAGS_AT]! & LZ4_INDEPENDENT_BLOCKS) !== 0
+export function isPortable(codec: number, bytes: Buffer, inflatedBytes: number): boolean {
   try {
+    // A gzip member ends with the size of its data.
+    if (codec === GZIP) return bytes.readUInt32LE(bytes.length - 4) === inflatedBytes
+    if (codec === LZ4)
+      return (bytes[LZ4_FLAGS_AT]! & LZ4_INDEPENDENT_BLOCKS) !== 0 && lz4FrameEnd(bytes) === bytes.length
     if (codec === ZSTD) checkZstdFrames(bytes)
     return true
   } catch {
@@ -106,10 +110,10 @@ function fromSnappy(bytes: Buffer): Buffer {
 }
 
 /**
- * The LZ4 library has no output limit, so first compute an upper bound from the frame's block headers. One compressed
- * byte expands to at most 255 bytes.
+ * Returns the position at which the LZ4 frame ends. The LZ4 library has no output limit, so this also computes an upper
+ * bound from the frame's block headers, and throws if that is too high. One compressed byte expands to at most 255 bytes.
  */
-function fromLz4(bytes: Buffer): Buffer {
+function lz4FrameEnd(bytes: Buffer): number {
   const from = new ByteReader(bytes)
   const word = () => bytes.readUInt32LE(from.skip(4))
   if (word() !== LZ4_MAGIC) throw new Error('it is no LZ4 frame')
@@ -124,8 +128,13 @@ function fromLz4(bytes: Buffer): Buffer {
     most += size < header ? size : Math.min(blockBytesMax, 255 * size)
   }
   if (most > INFLATED_BYTES_MAX + blockBytesMax) throw tooLarge()
+  return from.at + (hasChecksum ? 4 : 0)
+}
+
+function fromLz4(bytes: Buffer): Buffer {
+  const frame = bytes.subarray(0, lz4FrameEnd(bytes))
   lz4 ??= createRequire(import.meta.url)('lz4-napi') as typeof Lz4
-  const inflated = lz4.decompressFrameSync(bytes.subarray(0, from.at + (hasChecksum ? 4 : 0)))
+  const inflated = lz4.decompressFrameSync(frame)
   if (inflated.length > INFLATED_BYTES_MAX) throw tooLarge()
   return inflated
 }

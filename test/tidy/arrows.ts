@@ -166,7 +166,7 @@ export const areas: readonly Area[] = [
     folder: 'node/adapters/kafka',
     may: [...adapterArea.may, 'record-batches'],
     layers: words(
-      'codec errors.ts options.ts repeats.ts brokers.ts request-context.ts reporting.ts records topics partitions groups .',
+      'codec errors.ts options.ts repeats.ts brokers.ts batch-sender.ts request-context.ts reporting.ts records topics partitions groups .',
     ),
     packages: { node: ['node'], '@node-rs/crc32': ['node/adapters/kafka/records'] },
   },
@@ -201,6 +201,7 @@ export const areas: readonly Area[] = [
     files: Object.fromEntries(
       [
         'node/record-batches/bytes.ts',
+        'node/record-batches/compression.ts',
         ...words('frames messages specification structures types').map(
           (name) => `node/adapters/kafka/codec/${name}.ts`,
         ),

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { gzipSync } from 'node:zlib'
 import { crc32c } from '@node-rs/crc32'
 import { FrameReader } from '../../../node/adapters/kafka/codec/frames.ts'
 import { layoutOf } from '../../../node/adapters/kafka/codec/messages.ts'
@@ -11,6 +12,7 @@ import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import { StructureReader, StructureWriter } from '../../../node/adapters/kafka/codec/structures.ts'
 import type { ApiName, Request, Response } from '../../../node/adapters/kafka/codec/types.ts'
 import { ByteReader, ByteWriter } from '../../../node/record-batches/bytes.ts'
+import { decompress } from '../../../node/record-batches/compression.ts'
 
 type Deep<T> = T extends Buffer
   ? T
@@ -121,10 +123,10 @@ export class WireClient {
   async fetch(
     topic: string,
     fetchOffset: number,
-    { partition = 0, partitionMaxBytes = 2 ** 20, ...request }: FetchOptions = {},
+    { partition = 0, partitionMaxBytes = 2 ** 20, version, ...request }: FetchOptions = {},
   ) {
     const topics = [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes }] }]
-    const answer = (await this.call('Fetch', { minBytes: 1, ...request, topics })).responses[0]!.partitions[0]!
+    const answer = (await this.call('Fetch', { minBytes: 1, ...request, topics }, version)).responses[0]!.partitions[0]!
     return { ...answer, ...openBatches(answer.records ?? Buffer.alloc(0)) }
   }
 
@@ -153,6 +155,7 @@ export interface FetchOptions {
   readonly minBytes?: number
   readonly maxWaitMs?: number
   readonly isolationLevel?: number
+  readonly version?: number
 }
 
 /** Texts stand for their bytes in Latin-1. A text alone is a value. */
@@ -179,6 +182,8 @@ export interface BatchOptions {
   readonly codec?: number
   readonly compress?: (records: Buffer) => Uint8Array
 }
+
+export const GZIP: BatchOptions = { codec: 1, compress: (records) => gzipSync(records) }
 
 export interface ProduceOptions extends BatchOptions {
   readonly partition?: number
@@ -236,14 +241,18 @@ export function sealed(batch: Buffer): Buffer {
   return batch
 }
 
-/** `markers` are the offsets of control records, and `next` is the offset after the last batch. */
+/**
+ * `markers` are the offsets of control records, `codecs` has the compression of each batch, and `next` is the offset
+ * after the last batch.
+ */
 export function openBatches(bytes: Buffer) {
   const records: FetchedRecord[] = []
   const markers: number[] = []
+  const codecs: number[] = []
   let next: number | undefined
   for (const all = new ByteReader(bytes); all.left > 0; ) {
     const firstOffset = all.int64()
-    const from = new ByteReader(all.take(all.int(4)))
+    let from = new ByteReader(all.take(all.int(4)))
     from.skip(9)
     if (from.bytes.readUInt32BE(5) !== crc32c(from.bytes.subarray(9))) throw new Error('a batch has a wrong checksum')
     const [attributes, lastDelta, firstMs, latestMs] = [from.int(2), from.int(4), from.int64(), from.int64()]
@@ -252,7 +261,10 @@ export function openBatches(bytes: Buffer) {
       return length < 0 ? null : from.take(length).toString('latin1')
     }
     from.skip(14)
-    for (let count = from.int(4); count > 0; count--) {
+    let count = from.int(4)
+    codecs.push(attributes & 7)
+    from = new ByteReader(decompress(attributes & 7, from.take(from.left)))
+    for (; count > 0; count--) {
       const end = from.varint() + from.at
       from.skip(1)
       const [ownMs, offset, key, value] = [firstMs + from.varint(), firstOffset + from.varint(), field(), field()]
@@ -264,5 +276,5 @@ export function openBatches(bytes: Buffer) {
     }
     next = firstOffset + lastDelta + 1
   }
-  return { records, markers, next }
+  return { records, markers, codecs, next }
 }

@@ -10,6 +10,7 @@ import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
 import { systemClock } from '../../base/clock.ts'
 import { DecodeError } from '../../record-batches/bytes.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
+import { BatchSender } from './batch-sender.ts'
 import { type FrameLimits, FrameReader, FrameWriter } from './codec/frames.ts'
 import { type DecodedRequest, decodeRequest, encodeResponse } from './codec/messages.ts'
 import { apis } from './codec/specification.ts'
@@ -52,6 +53,7 @@ export class KafkaConnection {
   readonly #onError: (error: Error) => void
   readonly #stop = new AbortController()
   #raw: RawClient | undefined
+  #batches: BatchSender | undefined
   #clientId = ''
   /**
    * Resolves when all requests so far have been answered. Each response is chained to it, which keeps them in order.
@@ -205,6 +207,7 @@ export class KafkaConnection {
     const { host } = this.#services
     this.#raw ??= this.#watch(this.#login.client ?? (await this.#login.anonymously()))
     const raw = this.#raw
+    this.#batches ??= new BatchSender(raw, this.#stop.signal)
     let catchingUp: Promise<void> | undefined
     const context: RequestContext = {
       ...this.#services,
@@ -214,6 +217,7 @@ export class KafkaConnection {
       isLarge,
       address: this.#address,
       raw,
+      batches: this.#batches,
       view: host.viewOf(raw.session),
       signal: this.#stop.signal,
       may: (permission, subject) => host.may(raw.session, permission, subject),

@@ -3,6 +3,7 @@ import type { RawClient } from '../../../client/raw/index.ts'
 import type { Permission } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { SessionView } from '../shared/session-view.ts'
+import type { BatchSender } from './batch-sender.ts'
 import type { Brokers } from './brokers.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'
 import type { KafkaOptions } from './options.ts'
@@ -28,6 +29,8 @@ export interface RequestContext extends Services {
   readonly address: string
   /** The session of the connection. The cluster checks the permissions of its commands and batches. */
   readonly raw: RawClient
+  /** Sends the connection's stored batches through that session. */
+  readonly batches: BatchSender
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
   /** What the session may read from the replica. */

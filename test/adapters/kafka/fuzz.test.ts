@@ -1,6 +1,12 @@
 /** Damaged batches, and damaged requests that write or wait. connection.test.ts has the other requests. */
 import { expect, it } from 'vitest'
-import { batchOf, encodeRequest, sealed, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import {
+  batchOf,
+  encodeRequest,
+  openBatches,
+  sealed,
+  WireClient,
+} from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { decodeRequest } from '../../../node/adapters/kafka/codec/messages.ts'
 import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import type { Request } from '../../../node/adapters/kafka/codec/types.ts'
@@ -11,6 +17,7 @@ import { ByteWriter, DecodeError } from '../../../node/record-batches/bytes.ts'
 import { CompressionError, decompress, INFLATED_BYTES_MAX } from '../../../node/record-batches/compression.ts'
 import { BATCH_HEADER_BYTES } from '../../../node/record-batches/format.ts'
 import { writeMessage } from '../../../node/record-batches/message.ts'
+import { decodeBatch } from '../../../node/record-batches/stored-batch.ts'
 import { fc, runs } from '../../support/property.ts'
 import { newName, portOf, useCluster, wireClientOf } from './cluster.ts'
 import { COMPRESSORS } from './compressors.ts'
@@ -78,6 +85,26 @@ it('A damaged batch with a right checksum is rejected, or its records come back 
       expect(read).toEqual(sent)
       accepted++
     }
+  })
+  fc.assert(property, { numRuns: runs(5_000) })
+  expect(accepted).toBeGreaterThan(0)
+})
+
+it('A damaged batch is stored as it is only if consumers and the decoder get what a conversion gives', () => {
+  let accepted = 0
+  const property = fc.property(damages, (damage) => {
+    const bytes = sealed(damage(batchOf(RECORDS), 21))
+    const stored = unlessRejected(() => new BatchReader(Buffer.from(bytes), 2 ** 20).toStored())
+    if (stored === undefined) return
+    const fetched = openBatches(stored.bytes).records
+    for (const [i, record] of new BatchReader(bytes, 2 ** 20).records(false).entries()) {
+      const out = new ByteWriter()
+      const key = writeMessage(out, record)
+      expect(decodeBatch(stored.bytes).message(i)).toEqual({ message: out.written, key })
+      const value = record.value && Buffer.from(record.value).toString('latin1')
+      expect(fetched[i]).toMatchObject({ offset: i, value, timestamp: record.timestampMs })
+    }
+    accepted++
   })
   fc.assert(property, { numRuns: runs(5_000) })
   expect(accepted).toBeGreaterThan(0)

@@ -1,6 +1,6 @@
 /** A transactional producer that counts its sequences, and writes to partition 0. */
 import { expect } from 'vitest'
-import type { TestRecord, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import type { BatchOptions, TestRecord, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { newName } from './cluster.ts'
 
 export async function producerOf(client: WireClient, transactionalId = newName(), transactionTimeoutMs = 600_000) {
@@ -16,9 +16,9 @@ export async function producerOf(client: WireClient, transactionalId = newName()
     })
     return resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!.partitionErrorCode
   }
-  const produce = async (topic: string, records: TestRecord[]) => {
+  const produce = async (topic: string, records: TestRecord[], options: BatchOptions = {}) => {
     const sequence = sequences.get(topic) ?? 0
-    const { errorCode } = await client.produce(topic, records, { producer, sequence })
+    const { errorCode } = await client.produce(topic, records, { ...options, producer, sequence })
     if (errorCode === 0) sequences.set(topic, sequence + records.length)
     return errorCode
   }

@@ -1,4 +1,7 @@
-/** Produce: each record batch becomes one batch frame (wire/frames/batch.ts). Every `acks` is as durable as `all`. */
+/**
+ * Produce: each record batch becomes one batch frame (wire/frames/batch.ts). Where possible the frame holds the batch as
+ * it is (a stored batch, ADR 43), and otherwise one message for each record. Every `acks` is as durable as `all`.
+ */
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
@@ -21,6 +24,11 @@ const ZSTD_FROM_VERSION = 7
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
 /** After converting this many records and headers, a request yields to the event loop. */
 const ITEMS_PER_SLICE = 32_768
+/**
+ * An uncompressed batch with fewer records is converted to single messages. Storing it as it is saves no measurable CPU
+ * time in Produce, and its header would take about as much space as the conversion adds, or more.
+ */
+const STORED_RECORDS_MIN = 4
 const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })
 
 const translation: Translation = {
@@ -72,14 +80,13 @@ export const produce: Handler<'Produce'> = async (request, context) => {
         if (error instanceof KafkaError) context.host.countRefused(errorCodeOf(error), count)
         throw error
       }
-      const stored = attempt(
-        () => store(context, request, progress, name, index, records).catch(refuse),
-        errorsOf(context, request, name),
-      )
+      const sending = send(context, request, progress, name, index, records)
+      const stored = attempt(() => sending.then(({ answer }) => answer).catch(refuse), errorsOf(context, request, name))
       const answer = stored.then((result) => ({ index, baseOffset: -1, ...result }))
       // Prevents an unhandled rejection. The failure is handled below, possibly in a later time slice.
       answer.catch(() => {})
       answers.push(answer)
+      await sending.catch(() => {})
     }
     storing.push({ name, answers })
   }
@@ -105,7 +112,8 @@ function errorsOf({ may }: RequestContext, { transactionalId }: Request<'Produce
   return { ...translation, Forbidden: Code.transactionalIdAuthorizationFailed }
 }
 
-async function store(
+/** Passes a batch to the session. Resolves once it has done so, with the promise of the partition's answer. */
+async function send(
   context: RequestContext,
   { acks, timeoutMs, transactionalId }: Request<'Produce'>,
   progress: Progress,
@@ -113,7 +121,7 @@ async function store(
   partition: number,
   bytes: Buffer | null,
 ) {
-  const { raw, version } = context
+  const { raw, batches, version } = context
   const stream = knownStream(context, topic, partition)
   if (stream === undefined && !progress.isCurrent) {
     throw new KafkaError(
@@ -138,12 +146,51 @@ async function store(
   // refund the excess after the conversion. A batch whose conversion fails may have cost that much.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
-  const frame = frameOf(batch, stream, partition, hasAppendTime, configs)
+  const key = `${partition} ${stream.name}`
+  const convert = () => frameOf(batch, stream, partition, hasAppendTime, configs)
+  const isStorable = !hasAppendTime && shouldStore(batch, configs, batches.hasStored(key))
+  const stored =
+    isStorable && context.view.partition(stream.name, partition)?.acceptsStoredBatches
+      ? storedFrameOf(batch, stream, partition, configs)
+      : undefined
+  const frame = stored?.frame ?? convert()
   progress.items += batch.count + batch.headers - ITEMS_PER_SLICE
-  progress.bytesLeft += INFLATED_BYTES_MAX - frame.length
-  const { offset, wallMs } = await raw.sendBatch(frame, acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS)
-  const logStartOffset = context.view.partition(stream.name, partition)?.offsets.first
-  return { baseOffset: offset, logAppendTimeMs: hasAppendTime ? Math.floor(wallMs) : -1, logStartOffset }
+  progress.bytesLeft += INFLATED_BYTES_MAX - (stored?.decodedBytes ?? frame.length)
+  const barrier = batches.barrierFor(key, stored !== undefined)
+  if (barrier !== undefined) await barrier
+  const waitMs = acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS
+  const ack = stored === undefined ? raw.sendBatch(frame, waitMs) : batches.sendStored(key, frame, convert, waitMs)
+  const answer = ack.then(({ offset, wallMs }) => {
+    const logStartOffset = context.view.partition(stream.name, partition)?.offsets.first
+    return { baseOffset: offset, logAppendTimeMs: hasAppendTime ? Math.floor(wallMs) : -1, logStartOffset }
+  })
+  return { answer }
+}
+
+/**
+ * Whether the topic's settings allow the batch to be stored as it is, and that pays. A small batch is stored too if it
+ * `followsStored` batches that are still in flight, since it would otherwise have to wait for them.
+ */
+function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
+  if (codec !== 0) return configOf(configs, 'compression.type') !== 'uncompressed'
+  return followsStored || count >= STORED_RECORDS_MIN
+}
+
+/** Returns the frame of a stored batch, or undefined if the batch must be converted, which also reports its faults. */
+function storedFrameOf(batch: BatchReader, { name }: StreamMetadata, partition: number, configs: Configs) {
+  const storable = batch.toStored()
+  const { fromMs, toMs } = allowedTimestamps(configs)
+  if (storable === undefined || storable.earliestMs < fromMs || storable.latestMs > toMs) return undefined
+  const { bytes, decodedBytes, latestMs } = storable
+  const stored = { count: batch.count, decodedBytes }
+  const frame = new PublishFrameBuilder({
+    partition,
+    timestampMs: Math.max(0, latestMs),
+    producer: batch.producer,
+    stored,
+  })
+  frame.add(name, bytes)
+  return { frame, decodedBytes }
 }
 
 function frameOf(
@@ -180,9 +227,7 @@ function frameOf(
  * Returns the highest timestamp of the records. Throws KafkaError if one is outside the range that the topic allows.
  */
 function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs): number {
-  const nowMs = Date.now()
-  const fromMs = nowMs - Number(configOf(configs, 'message.timestamp.before.max.ms'))
-  const toMs = nowMs + Number(configOf(configs, 'message.timestamp.after.max.ms'))
+  const { nowMs, fromMs, toMs } = allowedTimestamps(configs)
   let latestMs = 0
   for (const { timestampMs } of records) {
     if (!isTimestamp(timestampMs) || (timestampMs !== -1 && (timestampMs < fromMs || timestampMs > toMs))) {
@@ -195,4 +240,16 @@ function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs)
     latestMs = Math.max(latestMs, timestampMs)
   }
   return latestMs
+}
+
+/** The range of timestamps that the topic allows at present. */
+function allowedTimestamps(configs: Configs): {
+  readonly nowMs: number
+  readonly fromMs: number
+  readonly toMs: number
+} {
+  const nowMs = Date.now()
+  const fromMs = nowMs - Number(configOf(configs, 'message.timestamp.before.max.ms'))
+  const toMs = nowMs + Number(configOf(configs, 'message.timestamp.after.max.ms'))
+  return { nowMs, fromMs, toMs }
 }

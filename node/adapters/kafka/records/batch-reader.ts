@@ -3,20 +3,37 @@ import { crc32c } from '@node-rs/crc32'
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { ByteReader } from '../../../record-batches/bytes.ts'
-import { CompressionError, decompress } from '../../../record-batches/compression.ts'
+import { CompressionError, decompress, isPortable } from '../../../record-batches/compression.ts'
 import {
   Attribute,
   BATCH_HEADER_BYTES,
   CHECKSUM_END,
+  isTimestamp,
   MAGIC,
   type ProducedRecord,
   readRecord,
   SIZE_END,
 } from '../../../record-batches/format.ts'
+import { MESSAGE_BYTES } from '../../../record-batches/message.ts'
 import { Code, KafkaError } from '../errors.ts'
+import { normalizeHeader, summarizeRecords } from './stored-form.ts'
 
 /** The most headers in all records of a batch. Headers compress well, so the batch's size does not bound their cost. */
 export const HEADERS_MAX = 262_144
+
+/**
+ * The most bytes that the records of a stored batch have when they are decompressed. It bounds the time for which a
+ * reader blocks the node, and ensures that each record fits into a message, although that holds its headers twice.
+ */
+export const STORED_RECORDS_BYTES_MAX = 2 ** 22
+
+/** A batch that can be stored as it is. */
+export interface StorableBatch {
+  readonly bytes: Buffer
+  readonly decodedBytes: number
+  readonly earliestMs: number
+  readonly latestMs: number
+}
 
 const compressionCodes = {
   unknownCodec: Code.unsupportedCompressionType,
@@ -37,7 +54,10 @@ export class BatchReader {
   /** The number of headers in the records that have been read. */
   headers = 0
   readonly #firstTimestampMs: number
+  readonly #bytes: Buffer
   readonly #records: Buffer
+  /** The decompressed records, kept from a failed `toStored` for the conversion that follows it. */
+  #inflated: Buffer | undefined
 
   /** Parses and validates the batch header. Throws KafkaError. */
   constructor(bytes: Buffer, bytesMax: number) {
@@ -73,12 +93,33 @@ export class BatchReader {
     this.count = count
     this.producer = id < 0 ? undefined : { id, epoch, sequence, isTransactional }
     this.#firstTimestampMs = firstTimestampMs
+    this.#bytes = bytes
     this.#records = from.take(from.left)
+  }
+
+  /**
+   * Validates the records, and rewrites the batch's header for consumers. Returns undefined if the batch must be
+   * converted to single messages instead. Throws KafkaError if it cannot be decompressed.
+   */
+  toStored(): StorableBatch | undefined {
+    const inflated = this.#decompress()
+    this.#inflated = inflated
+    if (inflated.length > STORED_RECORDS_BYTES_MAX || !isPortable(this.codec, this.#records, inflated.length))
+      return undefined
+    const summary = summarizeRecords(inflated, this.count)
+    if (summary === undefined || summary.headers > HEADERS_MAX) return undefined
+    const [earliestMs, latestMs] = [this.#firstTimestampMs + summary.earliest, this.#firstTimestampMs + summary.latest]
+    if (![this.#firstTimestampMs, earliestMs, latestMs].every(isTimestamp)) return undefined
+    this.#inflated = undefined
+    this.headers = summary.headers
+    normalizeHeader(this.#bytes, latestMs)
+    return { bytes: this.#bytes, decodedBytes: inflated.length + MESSAGE_BYTES * this.count, earliestMs, latestMs }
   }
 
   /** Decompresses and parses the records. Throws KafkaError, or DecodeError if a record is malformed. */
   records(hasAppendTime: boolean): ProducedRecord[] {
-    const from = new ByteReader(this.#decompress())
+    const from = new ByteReader(this.#inflated ?? this.#decompress())
+    this.headers = 0
     const records: ProducedRecord[] = []
     while (records.length < this.count) {
       const record = readRecord(from, this.#firstTimestampMs, hasAppendTime)

@@ -1,0 +1,106 @@
+/**
+ * Passes the record batches of one connection to its session, and hides from the client that the state machine may
+ * refuse a stored batch (ADR 43). That happens if the topic gets a queue or a group while the batch is in flight. The
+ * records are then sent again as single messages. Until then, later batches for the partition must wait, so that they do
+ * not overtake these records.
+ */
+import type { BatchAck, RawClient } from '../../../client/raw/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { systemClock } from '../../base/clock.ts'
+import { nextTurn } from '../../base/time-slice.ts'
+
+/** Builds a frame that has the records of a stored batch as single messages. */
+type Convert = () => PublishFrameBuilder
+
+interface RefusedBatch {
+  readonly convert: Convert
+  readonly deadlineMs: number
+  readonly resolve: (ack: Promise<BatchAck>) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** The stored batches of one partition that have no outcome yet, or have yet to be sent again. */
+class OpenBatches {
+  inFlight = 0
+  /** Whether one of the batches was refused. The partition then gets no further batch until `closed` resolves. */
+  hasRefusal = false
+  readonly refused: RefusedBatch[] = []
+  close = () => {}
+  readonly closed = new Promise<void>((resolve) => {
+    this.close = resolve
+  })
+}
+
+export class BatchSender {
+  readonly #raw: Pick<RawClient, 'sendBatch' | 'isBusy' | 'untilIdle'>
+  readonly #signal: AbortSignal
+  /** By a key that names the topic and the partition. */
+  readonly #open = new Map<string, OpenBatches>()
+
+  /** `signal` is aborted when the connection closes. */
+  constructor(raw: Pick<RawClient, 'sendBatch' | 'isBusy' | 'untilIdle'>, signal: AbortSignal) {
+    this.#raw = raw
+    this.#signal = signal
+  }
+
+  /** Whether the partition has stored batches in flight, for which a batch of single messages would have to wait. */
+  hasStored(partition: string): boolean {
+    return this.#open.has(partition)
+  }
+
+  /**
+   * Returns what the partition's next batch must wait for before it is sent, or undefined if it need not wait. A batch
+   * of single messages is never refused, so it waits for all stored batches before it.
+   */
+  barrierFor(partition: string, isStored: boolean): Promise<void> | undefined {
+    const open = this.#open.get(partition)
+    return open !== undefined && (open.hasRefusal || !isStored) ? open.closed : undefined
+  }
+
+  /** Sends a stored batch, after `barrierFor` has let it pass. `convert` is called only if the batch is refused. */
+  sendStored(partition: string, frame: PublishFrameBuilder, convert: Convert, timeoutMs: number): Promise<BatchAck> {
+    const open = this.#open.get(partition) ?? new OpenBatches()
+    this.#open.set(partition, open)
+    open.inFlight++
+    const deadlineMs = systemClock.now() + timeoutMs
+    return new Promise((resolve, reject) => {
+      const onStored = (ack: BatchAck) => {
+        // The topic has lost its new recipient again, and this batch has overtaken the refused ones. Only the client
+        // can decide whether to send those out of order.
+        for (const each of open.refused.splice(0)) each.reject(overtaken())
+        resolve(ack)
+      }
+      const onError = (error: unknown) => {
+        const code = error instanceof MeshError ? error.code : undefined
+        // For an idempotent producer, a refused batch leaves a gap in the sequence, which sending it again closes.
+        if (code !== 'Conflict' && !(code === 'OutOfSequence' && open.refused.length > 0)) return reject(error)
+        open.hasRefusal = true
+        open.refused.push({ convert, deadlineMs, resolve, reject })
+      }
+      void this.#raw
+        .sendBatch(frame, timeoutMs)
+        .then(onStored, onError)
+        .then(() => (--open.inFlight === 0 ? this.#close(partition, open) : undefined))
+    })
+  }
+
+  /** Sends the refused batches again, in their order and one in each turn of the event loop. */
+  async #close(partition: string, open: OpenBatches): Promise<void> {
+    for (const { convert, deadlineMs, resolve, reject } of open.refused) {
+      try {
+        if (this.#raw.isBusy) await this.#raw.untilIdle(this.#signal)
+        resolve(this.#raw.sendBatch(convert(), Math.max(1, deadlineMs - systemClock.now())))
+      } catch (error) {
+        reject(error)
+      }
+      await nextTurn(systemClock)
+    }
+    this.#open.delete(partition)
+    open.close()
+  }
+}
+
+function overtaken(): MeshError {
+  return new MeshError('Overloaded', 'the bindings or groups of the topic have changed while the batch was in flight')
+}

@@ -1,0 +1,85 @@
+/**
+ * Prepares a record batch for being stored as it is (ADR 43). Consumers then get the producer's own bytes, so the
+ * records are checked more strictly than for a conversion. A batch that fails these checks is not rejected here. It is
+ * converted to single messages, which repairs it or reports what is wrong.
+ */
+import { crc32c } from '@node-rs/crc32'
+import { writeInt64 } from '../../../record-batches/bytes.ts'
+import { CHECKSUM_END, codecOf, Field } from '../../../record-batches/format.ts'
+
+/** Consumers read lengths and offset deltas as 32-bit varints. Longer timestamp deltas would not be exact here. */
+const INT_BYTES_MAX = 5
+const TIMESTAMP_BYTES_MAX = 7
+
+export interface RecordsSummary {
+  /** The lowest and the highest timestamp delta. */
+  readonly earliest: number
+  readonly latest: number
+  /** The number of headers in all records. */
+  readonly headers: number
+}
+
+/**
+ * Checks decompressed records, and allocates nothing for each. Returns undefined unless there are exactly `count`
+ * well-formed records, with the offset deltas 0, 1, 2 and so on.
+ */
+export function summarizeRecords(bytes: Uint8Array, count: number): RecordsSummary | undefined {
+  const from = new StrictReader(bytes)
+  let [earliest, latest, headers] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 0]
+  for (let number = 0; number < count; number++) {
+    const end = from.varint(INT_BYTES_MAX) + from.at
+    // Skip the attributes of the record.
+    from.at++
+    const delta = from.varint(TIMESTAMP_BYTES_MAX)
+    if (from.varint(INT_BYTES_MAX) !== number || !from.skipField(-1) || !from.skipField(-1)) return undefined
+    const ownHeaders = from.varint(INT_BYTES_MAX)
+    for (let i = 0; i < ownHeaders; i++) if (!from.skipField(0) || !from.skipField(-1)) return undefined
+    if (Number.isNaN(delta) || !(ownHeaders >= 0) || from.at !== end) return undefined
+    earliest = Math.min(earliest, delta)
+    latest = Math.max(latest, delta)
+    headers += ownHeaders
+  }
+  return from.at === bytes.length ? { earliest, latest, headers } : undefined
+}
+
+/**
+ * Rewrites the batch's header in place, so that it is valid for consumers but for its first offset. The node itself
+ * recognizes duplicates and leaves out aborted records, so the batch loses its producer and its transactional flag. The
+ * latest timestamp is set because some producers leave it out.
+ */
+export function normalizeHeader(batch: Buffer, latestTimestampMs: number): void {
+  batch.writeInt32BE(-1, Field.leaderEpoch)
+  batch.writeInt16BE(codecOf(batch), Field.attributes)
+  writeInt64(batch, Field.latestTimestamp, latestTimestampMs)
+  batch.fill(0xff, Field.producer, Field.count)
+  batch.writeUInt32BE(crc32c(batch.subarray(CHECKSUM_END)), Field.checksum)
+}
+
+class StrictReader {
+  at = 0
+  readonly #bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes
+  }
+
+  /** Reads a signed varint. Returns NaN if it is cut short, or has more than `bytesMax` bytes. */
+  varint(bytesMax: number): number {
+    const bytes = this.#bytes
+    const end = Math.min(bytes.length, this.at + bytesMax)
+    for (let value = 0, factor = 1; this.at < end; factor *= 128) {
+      const byte = bytes[this.at++]!
+      value += (byte & 0x7f) * factor
+      if (byte < 0x80) return value & 1 ? -(value + 1) / 2 : value / 2
+    }
+    return Number.NaN
+  }
+
+  /** Skips bytes with a varint length, and returns whether that length is valid. `lengthMin` is -1 if null is allowed. */
+  skipField(lengthMin: number): boolean {
+    const length = this.varint(INT_BYTES_MAX)
+    if (!(length >= lengthMin && length <= this.#bytes.length - this.at)) return false
+    if (length > 0) this.at += length
+    return true
+  }
+}
