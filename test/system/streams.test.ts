@@ -12,8 +12,8 @@ import { Random } from '../support/random.ts'
 import { Actor } from './actors.ts'
 import type { CheckContext } from './final-checks/context.ts'
 import type { Value } from './ledger.ts'
-import type { SimulatedNode } from './node.ts'
 import { type Extension, runSeed } from './run.ts'
+import { damageSegments } from './segment-damage.ts'
 import { differenceOfSegments } from './segment-files.ts'
 import { topics } from './swarm.ts'
 
@@ -120,22 +120,6 @@ function streamer(history: History) {
       })
     }
   }
-}
-
-/** Damages the files of one node at a time, and only while all nodes have all pages. So the others can repair it. */
-function damageSegments(nodes: readonly SimulatedNode[], random: Random): boolean {
-  const isSound = ({ core, disk }: SimulatedNode) => core?.replica.driver.status().doubt === 0 && !disk.isCorrupt
-  const isMember = (node: SimulatedNode) => node.isAmong(node.core!.replica.driver.status().membership?.voters ?? [])
-  if (nodes.length < 3 || !nodes.every((node) => isSound(node) && isMember(node) && node.release === 'present'))
-    return false
-  const { files } = random.pick(nodes).disk
-  const paths = files.paths('/streams')
-  if (paths.length === 0 || nodes.some(({ isOutdated }) => isOutdated) || differenceOfSegments(nodes)) return false
-  const path = random.pick(paths)
-  if (random.chance(0.6)) files.corrupt(path)
-  else if (random.chance(0.5)) files.lose(path)
-  else files.setContents(path, files.contents(path).subarray(0, random.below(files.contents(path).length)))
-  return true
 }
 
 /** Each node is restarted, scrubs its files, and then serves the whole stream. */

@@ -7,7 +7,7 @@ import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
 import { groupBy } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, type OperationRecord, operationsOf, resultOf } from '../operations.ts'
 import { isAborted, isTransaction, type Log, logOf, type Place, type Write } from './log.ts'
-import { COMPACTED, Code, keyOf, topicOf } from './model.ts'
+import { COMPACTED, Code, keyOf, type Row, topicOf } from './model.ts'
 
 /** The workload asks only for topics and offsets that exist, so these errors are always wrong. */
 const DENIALS = new Map<unknown, string>([
@@ -32,6 +32,7 @@ export function checkKafka(history: readonly Event[], { concurrency }: Pick<Chec
   const anomalies = [
     ...conflicts(log),
     ...wrongRecords(log),
+    ...wrongDeliveries(history, log),
     ...reorderings(log),
     ...staleEnds(log),
     ...skips(log, required),
@@ -47,6 +48,7 @@ export function checkKafka(history: readonly Event[], { concurrency }: Pick<Chec
     refusedBatches: log.writes.filter(({ outcome, codes }) => outcome === 'fail' && codes.length > 0).length,
     recoveredBatches: log.writes.filter(({ outcome, ids }) => outcome === 'info' && log.read.has(ids[0]!)).length,
     recoveredCommits: [...committed].filter(({ type }) => type === 'info').length,
+    deletedRecords: log.mayBeDeleted.size,
     abortedRecords: [...log.placesOf.keys()].filter((id) => isAbortedRecord(log, id)).length,
   }
   return resultOf(anomalies, counts, drained)
@@ -113,6 +115,7 @@ function requiredOf(log: Log, committed: ReadonlySet<OperationRecord>, drained: 
   for (const { partition, ids } of log.writes.filter(isVisible)) {
     for (const id of ids) {
       const [place] = log.placesOf.get(id) ?? []
+      if (log.mayBeDeleted.has(id)) continue
       if (!isCompacted(partition)) required.add(id)
       else if (place && place.offset > (latest.get(keyOf(id))?.offset ?? -1)) latest.set(keyOf(id), place)
     }
@@ -164,6 +167,22 @@ function wrongRecords(log: Log): Anomaly[] {
     }
   }
   return anomalies
+}
+
+/** `unexpected`, `aborted` and `corrupt` for the deliveries of a group of the SDK. */
+function wrongDeliveries(history: readonly Event[], { writeOf }: Log): Anomaly[] {
+  return history.flatMap(({ f, value, index }) =>
+    (f === 'delivered' ? (value as readonly Row[]) : []).flatMap(([, id, difference]) => {
+      const write = writeOf.get(id)
+      const anomaly = (type: string, what: string) => [
+        { type, message: `a group has got record ${id}, ${what}`, events: [index] },
+      ]
+      if (difference !== undefined) return anomaly('corrupt', `which differs from the produced one: ${difference}`)
+      if (write === undefined || write.outcome === 'fail')
+        return anomaly('unexpected', 'which was refused or never sent')
+      return isAborted(write.operation) ? anomaly('aborted', `but ${nameOf(write.operation)} has aborted`) : []
+    }),
+  )
 }
 
 /** Returns a function that finds the last record of a partition which was confirmed before an event. */
@@ -228,13 +247,15 @@ function staleEnds(log: Log): Anomaly[] {
 }
 
 /** `skipped`: a fetch has passed a record. Without `read_committed` it must also have the aborted ones. */
-function skips({ pages, places }: Log, required: ReadonlySet<number>): Anomaly[] {
+function skips({ pages, places, mayBeDeleted }: Log, required: ReadonlySet<number>): Anomaly[] {
   return pages.flatMap(({ partition, isCommitted, from, next, rows, event }) => {
     const all = places.get(partition) ?? []
     const [first, end] = [from, next].map((bound) => firstWhere(all, ({ offset }) => offset >= bound))
     const fetched = new Set(rows.map(([offset]) => offset))
     const needsAll = !isCommitted && !isCompacted(partition)
-    const place = all.slice(first, end).find(({ id, offset }) => !fetched.has(offset) && (needsAll || required.has(id)))
+    const place = all
+      .slice(first, end)
+      .find(({ id, offset }) => !fetched.has(offset) && ((needsAll && !mayBeDeleted.has(id)) || required.has(id)))
     if (place === undefined) return []
     const message = `a fetch from ${from} to ${next} lacks record ${place.id} at ${where(place)}`
     return [{ type: 'skipped', message, events: [place.event, event] }]

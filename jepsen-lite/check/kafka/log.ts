@@ -30,6 +30,8 @@ export interface Log {
   /** The first event in which a fetch has had the id, with any isolation level and with `read_committed`. */
   readonly read: ReadonlyMap<number, number>
   readonly readCommitted: ReadonlyMap<number, number>
+  /** The ids of the records that a client has tried to delete. Any reader may lack them. */
+  readonly mayBeDeleted: ReadonlySet<number>
 }
 
 export function logOf(history: readonly Event[], operations: readonly OperationRecord[]): Log {
@@ -58,7 +60,8 @@ export function logOf(history: readonly Event[], operations: readonly OperationR
   const sorted = [...placesOf.values()].flat().sort((a, b) => a.offset - b.offset)
   const writeOf = new Map(writes.flatMap((write) => write.ids.map((id) => [id, write] as const)))
   const places = groupBy(sorted, ({ partition }) => partition)
-  return { operations, writes, writeOf, pages, places, placesOf, read, readCommitted }
+  const mayBeDeleted = new Set(history.flatMap(({ f, value }) => (f === 'deleting' ? [Number(value)] : [])))
+  return { operations, writes, writeOf, pages, places, placesOf, read, readCommitted, mayBeDeleted }
 }
 
 export function isTransaction({ f }: OperationRecord): boolean {

@@ -1,12 +1,14 @@
 /** What the workload `kafka` and its checker agree on: the topics, the values in the history, and Kafka's error codes. */
 
-/** The numbers of partitions. The topics keep all their records, apart from those that compaction replaces. */
+/** The numbers of partitions. The topics keep all their records, apart from compacted and deleted ones. */
 export const TOPICS = { orders: 2, payments: 1, accounts: 1 } as const
 export const COMPACTED = 'accounts'
 /** Partitions are named as in Kafka: `orders-0`. */
 export const PARTITIONS: readonly string[] = Object.entries(TOPICS).flatMap(([topic, length]) =>
   Array.from({ length }, (_, number) => `${topic}-${number}`),
 )
+/** The partition that the SDK and Redis use too. */
+export const SHARED = 'payments-0'
 /** The partition for which groups commit offsets. */
 export const OFFSETS_OF = { topic: 'orders', partition: 0 } as const
 

@@ -102,7 +102,7 @@ export class Consumer {
   }
 }
 
-function rowOf({ offset, key, value }: FetchedRecord): Row {
+export function rowOf({ offset, key, value }: Pick<FetchedRecord, 'offset' | 'key' | 'value'>): Row {
   const { fields, findings } = inspect({
     get body() {
       return JSON.parse(value ?? '') as unknown

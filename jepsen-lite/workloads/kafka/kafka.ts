@@ -1,6 +1,7 @@
 /**
  * Topics with small segments and a compacted one, through Kafka's protocol. Each process produces with and without
- * idempotence, commits and aborts transactions, and reads at all nodes. check/kafka/ checks the history.
+ * idempotence, commits and aborts transactions, and reads at all nodes. One topic is also used through the SDK and
+ * Redis (sharer.ts). check/kafka/ checks the history.
  *
  * Each slot has one transactional id and one group. A transaction commits its own number as the group's offset, so an
  * offset tells which transaction has stored it.
@@ -13,6 +14,7 @@ import {
   Code,
   outcomeOf,
   PARTITIONS,
+  SHARED,
   TOPICS,
 } from '../../check/kafka/model.ts'
 import type { Completion, Json, Operation } from '../../history.ts'
@@ -21,6 +23,7 @@ import type { ClientContext, GeneratorContext, OperationGenerator, Workload, Wor
 import { Connections } from './connections.ts'
 import { Consumer, LOOKUPS, type Source } from './consumer.ts'
 import { Producer, producePlain, type TransactionPlan, type Writes } from './producer.ts'
+import { Sharer } from './sharer.ts'
 
 const SEGMENT_BYTES = [16_384, 32_768, 65_536]
 const BATCHES_MAX = 3
@@ -42,7 +45,7 @@ export const kafka: Workload = {
   minSuccesses: { produce: 60, commit: 15, abort: 5, records: 20, end: 5, committed: 5, create: 2 },
   livenessOperation: 'produce',
   // Each node gets a port of its own.
-  nodeOptions: { kafka: { listen: '127.0.0.1:0' } },
+  nodeOptions: { kafka: { listen: '127.0.0.1:0' }, redis: { listen: '127.0.0.1:0' } },
 
   async setup({ client, random, adapterUrls }) {
     const connections = new Connections(adapterUrls?.kafka ?? [], 0)
@@ -109,6 +112,9 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
 function drawRead(rng: Random, partition: string, group: string, topic: string): Operation {
   const away = rng.pick([0, 0, 1, 2])
   if (rng.chance(0.08)) return { f: 'create', value: { topic, away: 1, request: rng.pick(Object.keys(LOOKUPS)) } }
+  if (rng.chance(0.12)) {
+    return { f: rng.pick(['read', 'read', 'group', 'bind', 'delete']), value: { partition: SHARED, share: rng.next() } }
+  }
   if (rng.chance(0.15)) return { f: 'end', value: { partition, away } }
   if (rng.chance(0.25)) return { f: 'committed', value: { group, away } }
   const from: Record<string, number> = rng.chance(0.3)
@@ -132,6 +138,7 @@ type Fields = TransactionPlan &
 class KafkaClient implements WorkloadClient {
   readonly #connections: Connections
   readonly #consumer: Consumer
+  readonly #sharer: Sharer
   readonly #idempotent: Producer
   readonly #transactional: Producer
   /** How far the drain has read each partition. */
@@ -140,6 +147,7 @@ class KafkaClient implements WorkloadClient {
   constructor(context: ClientContext) {
     this.#connections = new Connections(context.adapterUrls?.kafka ?? [], context.process)
     this.#consumer = new Consumer(this.#connections, context)
+    this.#sharer = new Sharer(context)
     this.#idempotent = new Producer(this.#connections)
     this.#transactional = new Producer(this.#connections, `producer-${context.slot}`)
   }
@@ -161,6 +169,13 @@ class KafkaClient implements WorkloadClient {
         const from = Math.max(0, Math.floor(share * consumer.knownEnd(partition)) - back)
         return completed('next', await consumer.fetch({ ...given, node }, from, FETCH_BYTES))
       }
+      case 'read':
+      case 'group':
+        return this.#sharer[f](Math.floor(share * consumer.knownEnd(partition)))
+      case 'bind':
+        return this.#sharer.bind()
+      case 'delete':
+        return this.#sharer.delete(share)
       case 'end':
         return completed('end', await consumer.end(node, partition))
       case 'committed':
@@ -172,8 +187,8 @@ class KafkaClient implements WorkloadClient {
     }
   }
 
-  close(): Promise<void> {
-    return this.#connections.close()
+  async close(): Promise<void> {
+    await Promise.all([this.#connections.close(), this.#sharer.close()])
   }
 
   async #produce(writes: Fields): Promise<Completion> {

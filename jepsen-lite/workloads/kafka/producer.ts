@@ -5,7 +5,7 @@
 import { type Batch, type BatchResult, Code, keyOf, OFFSETS_OF, outcomeOf, topicOf } from '../../check/kafka/model.ts'
 import { padded } from '../padding.ts'
 import type { Connections } from './connections.ts'
-import type { TestProducer, WireClient } from './wire-client.ts'
+import { GZIP, type TestProducer, type WireClient } from './wire-client.ts'
 
 /** An operation does not retry after so long. */
 const RETRY_MS = 5_000
@@ -171,7 +171,14 @@ class Sending {
     const records = this.#batch.ids.map((id) => ({ key: keyOf(id), value: JSON.stringify(padded({ id })) }))
     const { codes, offsets } = this.result
     const attempt = codes.push(null) - 1
-    const { errorCode, baseOffset } = await client.produce(topic, records, { ...this.#options, partition, timeoutMs })
+    // Nodes store a compressed batch as it is, and convert a small uncompressed one. An attempt may differ from the last.
+    const compression = (this.#batch.ids[0]! + attempt) % 3 === 0 ? {} : GZIP
+    const { errorCode, baseOffset } = await client.produce(topic, records, {
+      ...this.#options,
+      ...compression,
+      partition,
+      timeoutMs,
+    })
     codes[attempt] = errorCode
     if (errorCode === 0) offsets.push(baseOffset)
     return errorCode === 0

@@ -56,6 +56,23 @@ describe('the checker of the workload kafka', () => {
     expect(writes.fetched(rows(1, 2, 5)).verdict).toEqual(good)
   })
 
+  it('accepts that a record is missing once a client has tried to delete it', () => {
+    const unread = () =>
+      history()
+        .produce([1, 2], at(0))
+        .fetched([[1, 2]])
+        .fetched([[1, 2]], { isCommitted: false })
+    expect(unread().verdict).not.toEqual(good)
+    expect(unread().emit('sharer', 'deleting', 1).verdict).toEqual(good)
+  })
+
+  it("checks the deliveries of the SDK's group", () => {
+    const delivered = (row: Row) => history().transact('abort', 'ok').emit('sharer', 'delivered', [row]).verdict
+    expect(delivered([-1, 2])).toEqual(bad('aborted'))
+    expect(delivered([-1, 9])).toEqual(bad('unexpected'))
+    expect(delivered([-1, 2, 'its key is null'])).toEqual(bad('corrupt'))
+  })
+
   it('calls a confirmed record lost, but only after the drain', () => {
     const unread = history().produce([1], at(0))
     expect(checkKafka(unread.history, { concurrency: 1 }).valid).toBe('unknown')

@@ -1,5 +1,5 @@
 /** The clients of Kafka: an idempotent producer, a transactional producer, and the members of a consumer group. */
-import type { TestProducer } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { type BatchOptions, GZIP, type TestProducer } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { CallFailed, succeeded } from './connections.ts'
@@ -25,7 +25,7 @@ interface Epoch {
   readonly sequences: Map<string, number>
 }
 
-async function beginEpoch(context: Context, transactionalId?: string): Promise<Epoch> {
+export async function beginEpoch(context: Context, transactionalId?: string): Promise<Epoch> {
   await useTopics(context, STREAMS)
   const request = { transactionalId: transactionalId ?? null, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
   const { producerId, producerEpoch } = await context.kafka.use((client) =>
@@ -35,14 +35,21 @@ async function beginEpoch(context: Context, transactionalId?: string): Promise<E
 }
 
 /** Sends a batch again at another node after a failure, and sometimes as if its response had been lost. */
-async function produce({ kafka, history, random }: Context, { producer, sequences }: Epoch, batch: readonly Written[]) {
+export async function produce(
+  { kafka, history, random }: Context,
+  { producer, sequences }: Epoch,
+  batch: readonly Written[],
+  compression?: BatchOptions,
+) {
   const { target } = batch[0]!
   const sequence = sequences.get(target) ?? 0
   sequences.set(target, sequence + batch.length)
   const records = batch.map(({ body }) => body)
   for (let attempt = 1; ; attempt++) {
     try {
-      const options = { producer, sequence, timeoutMs: random.chance(0.1) ? 1 : 1_500 }
+      // From machine version 6 on, a compressed batch is stored as it is.
+      const format = compression ?? (random.chance(0.5) ? GZIP : {})
+      const options = { ...format, producer, sequence, timeoutMs: random.chance(0.1) ? 1 : 1_500 }
       const { baseOffset } = await kafka.use((client) => client.produce(target, records, options).then(succeeded))
       for (const [i, message] of batch.entries()) history.place(message, baseOffset + i)
       history.counts[attempt === 1 ? 'kafkaBatches' : 'kafkaResends']++
@@ -111,7 +118,8 @@ async function fetchPage({ kafka, history, random }: Context, topic: string, fro
   if (page.errorCode === Code.offsetOutOfRange) {
     throw new Violation('a confirmed message stays readable', `offset ${from} of ${topic} is out of range`)
   }
-  const { records, next = from } = succeeded(page)
+  const { records, codecs, next = from } = succeeded(page)
+  history.counts.compressedBatches += codecs.filter((codec) => codec > 0).length
   const messages = records
     .filter(({ offset }) => offset >= from)
     .map(({ value, offset }) => history.read(value, offset))

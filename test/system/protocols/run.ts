@@ -8,6 +8,7 @@ import type { RunOptions, RunResult } from '../../simulation/result.ts'
 import { Random } from '../../support/random.ts'
 import { noFeatures } from '../features.ts'
 import { type RunCounts, runSeed } from '../run.ts'
+import { damageSegments } from '../segment-damage.ts'
 import type { Swarm } from '../swarm.ts'
 import { audit, streamReader } from './audit.ts'
 import type { ProtocolCounts } from './coverage.ts'
@@ -20,6 +21,7 @@ import { redisExpirer, redisMember, redisWorker, redisWriter } from './redis.ts'
 import { actorOf } from './role.ts'
 import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
 import { snsPublisher, sqsReceiver, sqsSender } from './sqs.ts'
+import { batchSharer } from './stored-batches.ts'
 
 const roles = {
   kafkaProducer,
@@ -38,11 +40,15 @@ const roles = {
   deadLetterWriter,
   nameSharer,
   streamReader,
+  batchSharer,
 }
 /** Each run leaves some roles out, since the calls of one role can hide a bug from another. */
 const ROLE_CHANCE = 0.7
 /** One seed in this many may have a publisher of SNS. */
 const SNS_SEEDS = 4
+/** One seed in this many damages segment files, at these mean intervals. */
+const DAMAGE_SEEDS = 3
+const DAMAGE_EVERY_MS = 700
 
 export async function runProtocolSeed(
   seed: number,
@@ -55,11 +61,17 @@ export async function runProtocolSeed(
     features: noFeatures,
     adjust,
     setUp: (scheduler) => simulatePlatform(scheduler, random.fork()),
-    disturb({ workload, shared, network }) {
+    disturb({ workload, shared, network, nodes }) {
       const isActive = () => {
         history.isUpgraded ||= shared.isUpgraded()
         return shared.isBusy
       }
+      const damage = () => {
+        if (!shared.isBusy) return
+        if (damageSegments(nodes, random)) history.counts.damagedSegments++
+        network.scheduler.after(random.exponential(DAMAGE_EVERY_MS), damage)
+      }
+      if (seed % DAMAGE_SEEDS === 0) network.scheduler.after(DAMAGE_EVERY_MS, damage)
       for (const [name, role] of Object.entries(seed % SNS_SEEDS === 0 ? { ...roles, snsPublisher } : roles)) {
         if (!random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
