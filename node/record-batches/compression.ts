@@ -7,9 +7,8 @@ import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
-const GZIP = 1
-const LZ4 = 3
-export const ZSTD = 4
+/** The numbers of the codecs in a batch's attributes, by the names that the topic config `compression.type` uses. */
+export const Codec = { uncompressed: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const
 
 /** The records of a batch cannot be decompressed. */
 export class CompressionError extends Error {
@@ -65,16 +64,15 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
 /**
  * Whether all nodes and consumers can decompress these bytes, given that this node has got `inflatedBytes` from them.
  * Some clients read only one gzip member, or reject bytes after an LZ4 frame. Kafka's Java client reads no LZ4 frame
- * whose blocks depend on each other. Node's own Zstandard accepts frames that exceed the limits of the fallback library.
+ * whose blocks depend on each other.
  */
 export function isPortable(codec: number, bytes: Buffer, inflatedBytes: number): boolean {
   try {
     // A gzip member ends with the size of its data.
-    if (codec === GZIP) return bytes.readUInt32LE(bytes.length - 4) === inflatedBytes
-    if (codec === LZ4)
+    if (codec === Codec.gzip) return bytes.readUInt32LE(bytes.length - 4) === inflatedBytes
+    if (codec === Codec.lz4)
       return (bytes[LZ4_FLAGS_AT]! & LZ4_INDEPENDENT_BLOCKS) !== 0 && lz4FrameEnd(bytes) === bytes.length
-    if (codec === ZSTD) checkZstdFrames(bytes)
-    return true
+    return codec !== Codec.zstd || isPortableZstd(bytes, inflatedBytes)
   } catch {
     return false
   }
@@ -82,13 +80,13 @@ export function isPortable(codec: number, bytes: Buffer, inflatedBytes: number):
 
 /**
  * Decompresses the records of a stored batch. Another node may have validated the batch with the fallback library for
- * Zstandard, which is less strict than Node's own: it ignores the checksum of a frame, for example.
+ * Zstandard, which is less strict than Node's own.
  */
 export function decompressStored(codec: number, bytes: Buffer): Buffer {
   try {
     return decompress(codec, bytes)
   } catch (error) {
-    if (codec !== ZSTD || nativeZstd === undefined) throw error
+    if (codec !== Codec.zstd || nativeZstd === undefined) throw error
     return fromZstd(bytes)
   }
 }
@@ -142,8 +140,20 @@ function fromLz4(bytes: Buffer): Buffer {
 /** Throws unless the bytes are Zstandard frames that fzstd can decompress with a bounded amount of work. */
 function checkZstdFrames(bytes: Buffer): void {
   let moved = 0
-  for (const from = new ByteReader(bytes); from.left > 0; ) moved += skipZstdFrame(from)
+  for (const from = new ByteReader(bytes); from.left > 0; ) moved += readZstdFrame(from).movedBytes
   if (moved > ZSTD_MOVED_BYTES_MAX) throw tooLarge()
+}
+
+/**
+ * Node's own Zstandard accepts frames that exceed the limits of the fallback library. That library in turn ignores a
+ * frame's checksum, content size and dictionary id, all of which consumers check. Throws if a limit is exceeded.
+ */
+function isPortableZstd(bytes: Buffer, inflatedBytes: number): boolean {
+  checkZstdFrames(bytes)
+  const from = new ByteReader(bytes)
+  const { contentBytes = inflatedBytes, hasChecksum, hasDictionary } = readZstdFrame(from)
+  const isVerified = contentBytes === inflatedBytes && (!hasChecksum || nativeZstd !== undefined)
+  return from.left === 0 && !hasDictionary && isVerified
 }
 
 function fromZstd(bytes: Buffer): Buffer {
@@ -158,20 +168,28 @@ function fromZstd(bytes: Buffer): Buffer {
   return Buffer.concat(parts)
 }
 
-/**
- * Skips one Zstandard frame. Returns the bytes that fzstd would copy for it: its window size times its number of
- * blocks.
- */
-function skipZstdFrame(from: ByteReader): number {
+interface ZstdFrame {
+  /** The bytes that fzstd would copy for the frame: its window size times its number of blocks. */
+  readonly movedBytes: number
+  /** The decompressed size, if the frame states it. */
+  readonly contentBytes: number | undefined
+  readonly hasChecksum: boolean
+  readonly hasDictionary: boolean
+}
+
+/** Reads the headers of one Zstandard frame and of its blocks, and skips their contents. */
+function readZstdFrame(from: ByteReader): ZstdFrame {
   const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
   if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')
   const flags = number(1)
   const isOneSegment = (flags & 0x20) !== 0
   const window = isOneSegment ? 0 : number(1)
-  from.skip([0, 1, 2, 4][flags & 3]!)
-  const contentBytes = number([Number(isOneSegment), 2, 4, 8][flags >> 6]!)
+  const hasDictionary = number([0, 1, 2, 4][flags & 3]!) !== 0
+  const sizeBytes = [Number(isOneSegment), 2, 4, 8][flags >> 6]!
+  // A size of two bytes counts from 256.
+  const contentBytes = number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
   if (contentBytes > INFLATED_BYTES_MAX) throw tooLarge()
-  const windowBytes = isOneSegment ? contentBytes + 256 : 2 ** (10 + (window >> 3)) * (1 + (window & 7) / 8)
+  const windowBytes = isOneSegment ? contentBytes : 2 ** (10 + (window >> 3)) * (1 + (window & 7) / 8)
   if (windowBytes > 8 * INFLATED_BYTES_MAX) throw tooLarge()
   let blocks = 0
   for (let isLast = false; !isLast; blocks++) {
@@ -181,5 +199,10 @@ function skipZstdFrame(from: ByteReader): number {
     isLast = (header & 1) === 1
   }
   from.skip(flags & 4)
-  return blocks * windowBytes
+  return {
+    movedBytes: blocks * windowBytes,
+    contentBytes: sizeBytes > 0 ? contentBytes : undefined,
+    hasChecksum: (flags & 4) !== 0,
+    hasDictionary,
+  }
 }

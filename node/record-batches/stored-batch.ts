@@ -45,7 +45,10 @@ export class DecodedBatch {
     this.#batch = batch
     this.#records = records
     this.#firstTimestampMs = Number(batch.readBigInt64BE(Field.firstTimestamp))
-    this.bytes = OVERHEAD_BYTES + batch.length + records.bytes.length + this.#starts.byteLength
+    // The decompressed records may be a view of a larger buffer, all of which stays in memory.
+    const { buffer } = records.bytes
+    this.bytes =
+      OVERHEAD_BYTES + batch.length + (buffer === batch.buffer ? 0 : buffer.byteLength) + this.#starts.byteLength
   }
 
   isOf(stored: Uint8Array): boolean {

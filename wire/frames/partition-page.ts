@@ -18,10 +18,10 @@ export interface PartitionRead {
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
   /**
-   * Set by a reader that takes stored batches as they are: the highest number of a Kafka compression codec that it
+   * Set by a reader that takes stored batches as they are: the numbers of the Kafka compression codecs that it
    * accepts. A batch is decoded all the same if the reader gets only a part of its records.
    */
-  readonly codecMax?: number | undefined
+  readonly codecs?: readonly number[] | undefined
 }
 
 export interface PartitionMessage extends OutgoingDelivery {

@@ -60,6 +60,7 @@ export class Sharer {
   /** Binds a queue to the topic for a moment. */
   bind(): Promise<Completion> {
     return this.#withClient(async (client) => {
+      await client.queue(QUEUE).declare()
       await client.queue(QUEUE).bind(TOPIC)
       await sleep(WAIT_MS)
       await client.queue(QUEUE).delete()

@@ -55,6 +55,7 @@ export class KafkaConnection {
   #raw: RawClient | undefined
   #batches: BatchSender | undefined
   #clientId = ''
+  #clientSoftware = ''
   /**
    * Resolves when all requests so far have been answered. Each response is chained to it, which keeps them in order.
    */
@@ -198,7 +199,10 @@ export class KafkaConnection {
     isLarge: boolean,
     admitNext: () => void,
   ): Promise<Response<ApiName> | undefined> {
-    if (name === 'ApiVersions') return { apiKeys }
+    if (name === 'ApiVersions') {
+      this.#clientSoftware = (body as Request<'ApiVersions'>).clientSoftwareName ?? ''
+      return { apiKeys }
+    }
     if (name === 'SaslHandshake') return this.#login.handshake(body as Request<'SaslHandshake'>, version)
     if (name === 'SaslAuthenticate')
       return await this.#login.authenticate((body as Request<'SaslAuthenticate'>).authBytes)
@@ -214,6 +218,7 @@ export class KafkaConnection {
       api: name,
       version,
       clientId,
+      clientSoftware: this.#clientSoftware,
       isLarge,
       address: this.#address,
       raw,

@@ -91,7 +91,7 @@ export class PartitionReader {
     end,
     bytesMax,
     withAborted,
-    codecMax,
+    codecs,
   }: PartitionRead): Promise<PartitionPage> {
     const most = Math.min(bytesMax, PAGE_BYTES_MAX)
     const plan = () => {
@@ -101,28 +101,28 @@ export class PartitionReader {
         throw new MeshError('OffsetGone', `the offset ${offset} of '${stream}' has been removed`)
       return view.plan(offset, end, most, PAGE_MESSAGES_MAX, withAborted)
     }
-    return this.readPlanned(stream, plan, most, codecMax)
+    return this.readPlanned(stream, plan, most, codecs)
   }
 
   /**
    * Reads the messages that `makePlan` locates in the current state, and returns them with their plan. The result may
    * end before the plan does. Rejects with Overloaded while this node fetches the first message from a peer.
-   * Stored batches are decoded, except for those that `codecMax` allows (see `PartitionRead`).
+   * Stored batches are decoded, except for those that `codecs` allows (see `PartitionRead`).
    */
   async readPlanned<Made extends Plan>(
     stream: string,
     makePlan: () => Made,
     bytesMax = PAGE_BYTES_MAX,
-    codecMax?: number,
+    codecs?: readonly number[],
   ): Promise<PartitionPage & Pick<Bodies, 'record'> & { readonly plan: Made }> {
     const plan = makePlan()
     const { missing, isLost, ...page } = await (plan.sealed
-      ? this.#sealed(plan.sealed, bytesMax, codecMax)
-      : this.#logged(plan.ranges, codecMax))
+      ? this.#sealed(plan.sealed, bytesMax, codecs)
+      : this.#logged(plan.ranges, codecs))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
     // and retry if the new plan begins elsewhere.
-    if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax, codecMax)
+    if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax, codecs)
     if (!isLost) throw messagesMissingError(stream)
     return { ...page, plan, lost: missing }
   }
@@ -214,13 +214,13 @@ export class PartitionReader {
   async #sealed(
     { partition, segment, offset: from, end, skipped }: SealedRange,
     bytesMax: number,
-    codecMax: number | undefined,
+    codecs: readonly number[] | undefined,
   ): Promise<Bodies> {
     const keepsBatch = (range: StoredRange) => {
       const { offset, count, batch } = range
       if (offset >= end || isSkippedWhole(range, skipped)) return true
       const isWhole = offset >= from && offset + count <= Math.min(end, spanAround(skipped, offset)[1])
-      return isWhole && accepts(codecMax, batch!)
+      return isWhole && accepts(codecs, batch!)
     }
     const read = await readDecoded(this.#options.segments(), {
       segment,
@@ -228,7 +228,7 @@ export class PartitionReader {
       bytesMax,
       countMax: PAGE_MESSAGES_MAX,
       keepsBatch,
-      prefersBatches: codecMax !== undefined,
+      prefersBatches: codecs !== undefined,
     })
     if (!('ranges' in read)) {
       return {
@@ -257,7 +257,7 @@ export class PartitionReader {
   /**
    * Reads the ranges from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
    */
-  async #logged(planned: readonly PlannedRange[], codecMax?: number): Promise<Bodies> {
+  async #logged(planned: readonly PlannedRange[], codecs?: readonly number[]): Promise<Bodies> {
     const reader = new MessageReader()
     let slice: TimeSlice | undefined
     const messages: PartitionMessage[] = []
@@ -268,7 +268,7 @@ export class PartitionReader {
       const entry =
         tombstone || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
       const batch = entry && reader.readStoredBatch(entry, position)
-      if (batch?.records === count && accepts(codecMax, batch.message)) {
+      if (batch?.records === count && accepts(codecs, batch.message)) {
         bytes += pageBytesOf(batch)
         if (bytes > PAGE_BYTES_MAX && messages.length > 0) break
         messages.push(withoutSparseView(batch, entry!, 1))
@@ -312,9 +312,9 @@ export class PartitionReader {
   }
 }
 
-/** Whether a reader with this `codecMax` (see `PartitionRead`) takes the stored batch without decoding. */
-function accepts(codecMax: number | undefined, batch: Uint8Array): boolean {
-  return codecMax !== undefined && codecOf(batch) <= codecMax
+/** Whether a reader with these `codecs` (see `PartitionRead`) takes the stored batch without decoding. */
+function accepts(codecs: readonly number[] | undefined, batch: Uint8Array): boolean {
+  return codecs?.includes(codecOf(batch)) === true
 }
 
 /**

@@ -123,11 +123,11 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
 
 /**
  * Returns why the session may not append a stored batch to the stream. The state machine cannot validate the records,
- * so it takes such a batch only from a session inside a node, which is the adapter's. After `Conflict`, the adapter
+ * so it takes such a batch only from a session inside a node, such as the adapter's. After `Conflict`, the adapter
  * sends the records again as single messages.
  */
 function storedBatchRejection(state: State, session: Session, stream: Stream): Rejection | undefined {
-  if (!session.isLocal) return { code: 'Validation', message: 'only the Kafka adapter may send a stored batch' }
+  if (!session.isLocal) return { code: 'Validation', message: 'only a session inside a node may send a stored batch' }
   const routed = route(state, stream.name)
   if ('code' in routed) return routed
   if (acceptsStoredBatches(state, stream, routed)) return undefined

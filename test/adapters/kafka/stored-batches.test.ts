@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { gzipSync } from 'node:zlib'
+import zlib, { gzipSync } from 'node:zlib'
 import amqp from 'amqplib'
 import { compressFrameSync } from 'lz4-napi'
 import { describe, expect, it } from 'vitest'
@@ -17,6 +17,7 @@ import {
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { STORED_RECORDS_BYTES_MAX } from '../../../node/adapters/kafka/records/batch-reader.ts'
 import { restoreNode } from '../../../node/index.ts'
+import { decodeBatch } from '../../../node/record-batches/stored-batch.ts'
 import { limits } from '../../../wire/limits.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -25,7 +26,7 @@ import { realDiskFolder } from '../../support/place.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Random } from '../../support/random.ts'
 import { REDIS_PORT, redisAt } from '../redis/cluster.ts'
-import { KAFKA, newName, useCluster, wireClientOf } from './cluster.ts'
+import { connected, KAFKA, kafkaJsOf, newName, useCluster, wireClientOf } from './cluster.ts'
 import { COMPRESSORS } from './compressors.ts'
 import { producerOf } from './producer.ts'
 
@@ -38,8 +39,15 @@ const numbersOf = (bodies: readonly unknown[]) =>
   bodies.map((body) => Number.parseInt(`${Buffer.from(body as string)}`, 10))
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, i) => first + i)
 
+/** Connects as a client library with this name. By default that is one with all codecs. */
+async function clientOf(clientSoftwareName = 'apache-kafka-java'): Promise<WireClient> {
+  const client = await wireClientOf(mesh())
+  await client.call('ApiVersions', { clientSoftwareName, clientSoftwareVersion: '1' })
+  return client
+}
+
 async function setUp(configs: Record<string, string> = {}, segmentBytes?: number) {
-  const [kafka, sdk, topic] = [await wireClientOf(mesh()), await mesh().client('n1'), newName()]
+  const [kafka, sdk, topic] = [await clientOf(), await mesh().client('n1'), newName()]
   await kafka.createTopic(topic, 1, configs)
   if (segmentBytes !== undefined) await sdk.stream(topic).declare({ retention: 'forever', segmentBytes })
   return { kafka, sdk, topic }
@@ -115,6 +123,27 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
     expect(before.records).toEqual(after.records)
   })
 
+  it("a consumer gets only the codecs that its library is known to have, or that the topic's config names", async () => {
+    const { kafka, sdk, topic } = await setUp()
+    for (const [, codec, compress] of COMPRESSORS) await kafka.produce(topic, recordsOf(2), { codec, compress })
+    await settle(sdk, topic)
+    const consumers = [
+      await wireClientOf(mesh()),
+      ...(await Promise.all(['kafka-python', 'librdkafka', 'confluent-kafka-go'].map(clientOf))),
+    ]
+    const expected = await kafka.readAll(topic)
+    const codecsWith = async (value: string) => {
+      const configs = [{ name: 'compression.type', value }]
+      await kafka.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: topic, configs }] })
+      const pages = await Promise.all(consumers.map((consumer) => consumer.fetch(topic, 0)))
+      for (const { records } of pages) expect(records).toEqual(expected)
+      return pages.map(({ codecs }) => codecs.join(''))
+    }
+    expect(await codecsWith('producer')).toEqual(['10', '10', '12230', '12234'])
+    expect(await codecsWith('zstd')).toEqual(['104', '104', '12234', '12234'])
+    expect(await codecsWith('uncompressed')).toEqual(['0', '0', '0', '0'])
+  })
+
   it('a batch with the most records can be read through all protocols', async () => {
     const { kafka, sdk, topic } = await setUp()
     const count = limits.batchMessagesMax
@@ -177,6 +206,22 @@ describe('a batch is converted to single messages', () => {
     expect(await kafka.fetch(topic, 0)).toMatchObject({ codecs: [0], next: 3 })
   })
 
+  it.each([
+    ['a wrong checksum', [4, 0x38], [1, 2, 3, 4]],
+    ['a wrong content size', [0x40, 0x38, 9, 9], []],
+    ['the id of a dictionary', [1, 0x38, 7], []],
+  ])('or rejected if its zstd frame has %s', async (_, header, end) => {
+    const { kafka, topic } = await setUp()
+    const [, codec, frameOf] = COMPRESSORS.at(-1)!
+    const compress = (bytes: Buffer) =>
+      Uint8Array.from([...frameOf(bytes).subarray(0, 4), ...header, ...frameOf(bytes).subarray(6), ...end])
+    const { errorCode } = await kafka.produce(topic, recordsOf(3), { codec, compress })
+    // Node's own Zstandard finds the fault, and the fallback library does not.
+    expect([errorCode, (await kafka.fetch(topic, 0)).codecs]).toEqual(
+      'zstdDecompressSync' in zlib ? [Code.corruptMessage, []] : [0, [0]],
+    )
+  })
+
   it('if its offset deltas are wrong, which repairs them', async () => {
     const { kafka, topic } = await setUp()
     await kafka.produce(topic, patched(64, 6))
@@ -193,6 +238,24 @@ describe('a batch is converted to single messages', () => {
     const { errorCode } = await kafka.produce(topic, ['a', { value: 'b', timestamp: 5 }], GZIP)
     expect(errorCode).toBe(Code.invalidTimestamp)
   })
+})
+
+it('KafkaJS, which has only gzip, reads the batches of all codecs', async () => {
+  const { kafka, topic } = await setUp()
+  for (const [i, [, codec, compress]] of COMPRESSORS.entries())
+    await kafka.produce(topic, recordsOf(2, 100, 2 * i), { codec, compress })
+  const consumer = await connected(kafkaJsOf(mesh()).consumer({ groupId: topic, maxWaitTimeInMs: 100 }))
+  await consumer.subscribe({ topic, fromBeginning: true })
+  const values: unknown[] = []
+  await consumer.run({ eachMessage: async ({ message }) => void values.push(message.value) })
+  await eventually(() => values.length === 10)
+  expect(numbersOf(values)).toEqual(upTo(10))
+})
+
+it('the cache of decoded batches counts the whole buffer of the decompressed records', () => {
+  const batch = batchOf(recordsOf(1), GZIP)
+  const { buffer } = zlib.gunzipSync(batch.subarray(61))
+  expect(decodeBatch(batch).bytes).toBeGreaterThan(buffer.byteLength)
 })
 
 it('max.message.bytes and the statistics count the compressed bytes', async () => {
@@ -243,7 +306,7 @@ it('batches in flight keep their order and reach the queue if a binding or a gro
 })
 
 it('all readers get the same from stored batches as from converted ones, whatever happens to the topic', async () => {
-  const [kafka, sdk, redis] = [await wireClientOf(mesh()), await mesh().client('n1'), redisAt(mesh())]
+  const [kafka, sdk, redis] = [await clientOf(), await mesh().client('n1'), redisAt(mesh())]
   const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`))
   let compressed = 0
 

@@ -4,13 +4,14 @@
  */
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
-import { ZSTD } from '../../../record-batches/compression.ts'
 import type { Request } from '../codec/types.ts'
 import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
 import { distinctPartitions } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, topicFinder } from '../topics/names.ts'
+import { storedConfigs } from '../topics/settings.ts'
+import { codecsFor } from './consumer-codecs.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record or stored batch is larger. */
@@ -19,8 +20,6 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 const RECORD_BYTES = 8
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
-/** Clients with an older version of Fetch cannot decompress zstd. They get such batches uncompressed. */
-const ZSTD_FROM_VERSION = 10
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 
 export const fetch: Handler<'Fetch'> = async (request, context) => {
@@ -242,13 +241,13 @@ class PartitionFetch {
         return isAdded
       },
     }
-    const codecMax = context.version < ZSTD_FROM_VERSION ? ZSTD - 1 : ZSTD
+    const codecs = codecsFor(context, storedConfigs(stream.config))
     const source = {
       stream: stream.name,
       streamId: stream.id,
       partition,
       end,
-      codecMax,
+      codecs,
       withAborted: !this.#isCommitted,
     }
     while (this.#offset < end && !this.isFull) {

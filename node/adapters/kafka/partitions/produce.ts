@@ -7,7 +7,7 @@ import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.t
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
 import { ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
-import { INFLATED_BYTES_MAX, ZSTD } from '../../../record-batches/compression.ts'
+import { Codec, INFLATED_BYTES_MAX } from '../../../record-batches/compression.ts'
 import { isTimestamp, type ProducedRecord } from '../../../record-batches/format.ts'
 import { MESSAGE_BYTES, writeMessage } from '../../../record-batches/message.ts'
 import type { Request } from '../codec/types.ts'
@@ -135,7 +135,7 @@ async function send(
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
   const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')))
-  if (batch.codec === ZSTD && version < ZSTD_FROM_VERSION) {
+  if (batch.codec === Codec.zstd && version < ZSTD_FROM_VERSION) {
     throw new KafkaError(Code.unsupportedCompressionType, `zstd needs version ${ZSTD_FROM_VERSION} of Produce`)
   }
   if (batch.producer?.isTransactional && transactionalId === null) {
@@ -172,7 +172,7 @@ async function send(
  * `followsStored` batches that are still in flight, since it would otherwise have to wait for them.
  */
 function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
-  if (codec !== 0) return configOf(configs, 'compression.type') !== 'uncompressed'
+  if (codec !== Codec.uncompressed) return configOf(configs, 'compression.type') !== 'uncompressed'
   return followsStored || count >= STORED_RECORDS_MIN
 }
 

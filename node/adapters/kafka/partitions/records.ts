@@ -34,7 +34,7 @@ export interface RecordVisitor {
   page?(messages: readonly OutgoingDelivery[]): void
   /** Called for each record, in offset order. Returns false to stop the read before this record. */
   record(offset: number, record: KafkaRecord): boolean
-  /** Like `record`, for a whole stored batch with `count` records. Needed only if the read has a `codecMax`. */
+  /** Like `record`, for a whole stored batch with `count` records. Needed only if the read has `codecs`. */
   batch?(offset: number, count: number, batch: Uint8Array): boolean
 }
 

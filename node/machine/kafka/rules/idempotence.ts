@@ -29,7 +29,7 @@ export function denyProducer(state: State, session: Session, { user }: Producer)
 }
 
 /**
- * Returns the stored batch if this batch is a duplicate, a rejection if it is fenced or out of sequence, and undefined
+ * Returns the remembered batch if this batch is a duplicate, a rejection if it is fenced or out of sequence, and undefined
  * if it is the producer's next batch.
  */
 export function checkSequence(
