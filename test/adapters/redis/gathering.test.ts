@@ -42,9 +42,20 @@ it('The requests of a pipeline, and the pipelines in flight, are limited', async
   const { run, turn, sent } = scene()
   for (let i = 0; i < 1500; i++) void run([`key ${i}`])
   await turn()
-  expect(sent.map(({ requests }) => requests.length)).toEqual([512, 512])
+  expect(sent.map(({ requests }) => requests.length)).toEqual([512])
   await sent[0]!.end()
-  expect(sent[2]!.requests).toHaveLength(476)
+  await sent[1]!.end()
+  expect(sent.map(({ requests }) => requests.length)).toEqual([512, 512, 476])
+})
+
+it('A few connections do not wait for each other, and further ones are gathered', async () => {
+  const { run, turn, sent, requests } = scene()
+  for (const name of 'abcdef') {
+    void run([name])
+    await turn()
+  }
+  await sent[0]!.end()
+  expect(requests()).toEqual(['a', 'b', 'c', 'd', 'ef'])
 })
 
 it('A key is in one pipeline at a time, and later members do not overtake one that waits for it', async () => {

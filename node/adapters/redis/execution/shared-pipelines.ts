@@ -12,8 +12,11 @@ import { KeyTurns } from './key-turns.ts'
 
 /** The most requests of one shared pipeline. */
 const REQUESTS_MAX = 512
-/** The most pipelines that the connections of one group have in flight. No two of them have a key in common. */
-const IN_FLIGHT_MAX = 2
+/**
+ * A group sends a further pipeline only while fewer of its connections than this have requests in flight. So a few
+ * connections never wait for each other, and many get large pipelines. No two pipelines have a key in common.
+ */
+const FEW_CONNECTIONS = 4
 
 /** What has become of the requests of a shared pipeline. The requests after those that it describes were not run. */
 export interface SharedOutcome {
@@ -48,6 +51,7 @@ interface Group<Request> {
   waiting: Waiting<Request>[]
   /** The keys of the pipelines in flight. */
   readonly busy: Set<string>
+  /** The number of connections that have requests in these pipelines. */
   inFlight: number
 }
 
@@ -88,7 +92,7 @@ export class SharedPipelines<Request> {
 
   #sendDue(): void {
     for (const group of this.#due) {
-      while (group.inFlight < IN_FLIGHT_MAX) {
+      while (group.inFlight < FEW_CONNECTIONS) {
         const batch = this.#gather(group)
         if (batch.length === 0) break
         void this.#send(group, batch)
@@ -132,13 +136,13 @@ export class SharedPipelines<Request> {
       for (const request of member.requests) requests.push(request)
       for (const name of member.names) group.busy.add(name)
     }
-    group.inFlight++
+    group.inFlight += batch.length
     this.#carriers.set(carrier.session, group)
     const startMs = this.#clock.now()
     const { replies, failure } = await carrier.carry(requests)
     this.#turns.roundTripMs = this.#clock.now() - startMs
     this.#carriers.delete(carrier.session)
-    group.inFlight--
+    group.inFlight -= batch.length
     const again: Waiting<Request>[] = []
     let first = 0
     for (const waiting of batch) {
