@@ -28,7 +28,7 @@ import {
   matches,
 } from './state.ts'
 import { envelopeText, isInBatch } from './streams.ts'
-import { forgetPassed, isRemoved } from './unread.ts'
+import { forgetPassed, isRemoved, missedBelow } from './unread.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
@@ -147,22 +147,6 @@ export function isInSegment(group: ModelGroup): boolean {
 
 export function missedOf(group: ModelGroup): number {
   return group.missed + sumOf(nextOffsetsOf(group).map((offset, number) => missedBelow(group, number, offset)))
-}
-
-/** Counts the messages between the cursor and `end` that were not removed from the group. */
-function missedBelow(group: ModelGroup, number: number, end: number): number {
-  const { messages } = group.stream.partitions[number]!
-  return messages.slice(group.offsets[number] ?? 0, end).filter((each) => !isRemoved(group, each)).length
-}
-
-/** Moves the cursor past the removed messages that retention has taken, so that they need no mark any more. */
-export function passTrimmedMarks(group: ModelGroup): void {
-  for (const [number, offset] of nextOffsetsOf(group).entries()) {
-    const missed = missedBelow(group, number, offset)
-    if (missed === offset - (group.offsets[number] ?? 0)) continue
-    group.missed += missed
-    moveTo(group, number, offset)
-  }
 }
 
 export function lagOf(model: ModelState, group: ModelGroup): number {

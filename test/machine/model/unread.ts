@@ -32,3 +32,20 @@ export function removeUnread(model: ModelState, { id, group }: ModelQueue, handl
   group.removed = (group.removed ?? new Set()).add(placeOf(message))
   return true
 }
+
+/** Counts the messages between the cursor and `end` that were not removed from the group. */
+export function missedBelow(group: ModelGroup, number: number, end: number): number {
+  const { messages } = group.stream.partitions[number]!
+  return messages.slice(group.offsets[number] ?? 0, end).filter((each) => !isRemoved(group, each)).length
+}
+
+/** Moves the cursor past the removed messages that retention has taken, so that they need no mark any more. */
+export function passTrimmedMarks(group: ModelGroup): void {
+  group.offsets = group.stream.partitions.map(({ first }, number) => {
+    const [offset, missed] = [group.offsets[number] ?? 0, missedBelow(group, number, first)]
+    if (missed >= first - offset) return offset
+    group.missed += missed
+    return first
+  })
+  forgetPassed(group)
+}
