@@ -1,5 +1,7 @@
 /** Recognizes and validates RabbitMQ's `definitions.json`, as versions 3 and 4 export it and as people write it. */
 import * as z from 'zod'
+// With `z.core`, the bundle would contain all of zod's locales, and every node would load them.
+import { toDotPath } from 'zod/v4/core'
 import { MeshError } from '../../../../wire/errors.ts'
 import { ROOT_HOST } from '../../../../wire/model/virtual-host.ts'
 import type { Table } from '../codec/types.ts'
@@ -169,7 +171,7 @@ function parse<T>(type: z.ZodType<T>, value: unknown, at: readonly PropertyKey[]
   const { data, error } = type.safeParse(value)
   if (error === undefined) return data
   const { path, message } = error.issues[0]!
-  throw invalid(`${z.core.toDotPath([...at, ...path])}: ${message.replace(/^Invalid \w+: /, '')}`)
+  throw invalid(`${toDotPath([...at, ...path])}: ${message.replace(/^Invalid \w+: /, '')}`)
 }
 
 function booleanOf(value: unknown): unknown {
