@@ -10,6 +10,7 @@ import os from 'node:os'
 import path from 'node:path'
 import vm from 'node:vm'
 import { build } from 'esbuild'
+import ts from 'typescript'
 import { packedTarball } from '../test/proof/packed.ts'
 import { freePorts, realDiskFolder } from '../test/support/place.ts'
 import { checkAnchors, checkPaths } from '../test/tidy/documents.ts'
@@ -108,17 +109,17 @@ async function runCleanly(program, args) {
   expect(stdout.endsWith('done\n'), `the program did not reach its end:\n${stdout}`)
 }
 
-async function typeScript(config, folder = project) {
-  // Two versions of the compiler are installed, and npm links the command `tsc` to either.
-  // Only this one supports the legacy settings.
-  const tsc = path.join(root, 'node_modules/typescript/bin/tsc')
-  await succeed(process.execPath, [
-    tsc,
-    '-p',
-    path.join(folder, config),
-    '--typeRoots',
-    path.join(root, 'node_modules/@types'),
-  ])
+/**
+ * Checks the types of a project with the JavaScript compiler, since the native one lacks the legacy settings. All projects
+ * are checked in this process, so the compiler is loaded and optimized once. Its own `lib` files need no check.
+ */
+function typeScript(config, folder = project) {
+  const overrides = { typeRoots: [path.join(root, 'node_modules/@types')], skipDefaultLibCheck: true }
+  const format = (diagnostics) => ts.formatDiagnostics(diagnostics, ts.createCompilerHost({}))
+  const host = { ...ts.sys, onUnRecoverableConfigFileDiagnostic: (problem) => expect(false, format([problem])) }
+  const { fileNames, options, errors } = ts.getParsedCommandLineOfConfigFile(path.join(folder, config), overrides, host)
+  const problems = [...errors, ...ts.getPreEmitDiagnostics(ts.createProgram(fileNames, options))]
+  expect(problems.length === 0, format(problems))
 }
 
 async function command() {
@@ -184,7 +185,7 @@ async function runWithClient() {
   }
 }
 
-async function checkMixedTypes() {
+function checkMixedTypes() {
   const client = 'node_modules/meshmq-client'
   cpSync(path.join(service, client), path.join(project, client), { recursive: true })
   const declarations = readFileSync(path.join(installed, 'dist/client/public-api.d.ts'), 'utf8')
@@ -204,11 +205,11 @@ async function checkMixedTypes() {
   writeFileSync(path.join(project, 'mixed.ts'), lines.join('\n'))
   const config = { extends: './tsconfig.nodenext.json', files: ['mixed.ts'], include: [] }
   writeFileSync(path.join(project, 'tsconfig.mixed.json'), JSON.stringify(config))
-  await typeScript('tsconfig.mixed.json')
+  typeScript('tsconfig.mixed.json')
 }
 
-async function checkClientTypes() {
+function checkClientTypes() {
   const file = path.join(service, 'use.ts')
   writeFileSync(file, readFileSync(file, 'utf8').replaceAll("from 'meshmq'", "from 'meshmq-client'"))
-  await typeScript('tsconfig.browser.json', service)
+  typeScript('tsconfig.browser.json', service)
 }
