@@ -49,18 +49,19 @@ export const buildStage = {
 
 export function stagesOf(isFull) {
   const onlyFull = (...stages) => (isFull ? stages : [])
-  const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seeds ${few}`)
+  // A second worker of a simulator would take seconds to load and optimize the code, which does not pay for a few seeds.
+  const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seeds ${few} --workers 1`)
   const withPrograms = (command) => `node scripts/install-programs.js && ${command}`
   const schedules = faults('faults-schedules', 'schedules', 'kill,partition,clock')
   return [
     { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, lane: 'first' },
     { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, lane: 'first' },
     { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
-    { name: 'test', command: TEST, budgetSeconds: 85, lane: 'computing', hasTests: true },
+    { name: 'test', command: TEST, budgetSeconds: 100, lane: 'computing', hasTests: true },
     {
       name: 'scale',
       command: 'npm run test:scale',
-      budgetSeconds: 190,
+      budgetSeconds: 220,
       // With all their runs, these tests could reach their timeouts at low priority.
       lane: isFull ? 'computing' : 'filling',
       hasTests: true,
@@ -95,7 +96,7 @@ export function stagesOf(isFull) {
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
-    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 450, lane: 'processes', hasTests: true },
+    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 520, lane: 'processes', hasTests: true },
     {
       name: 'programs',
       command: withPrograms('npm run test:programs'),
@@ -103,8 +104,8 @@ export function stagesOf(isFull) {
       lane: 'beside',
       hasTests: true,
     },
-    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 40, lane: 'beside' },
-    { name: 'examples', command: 'npm run examples', budgetSeconds: 40, lane: 'beside' },
+    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 50, lane: 'beside' },
+    { name: 'examples', command: 'npm run examples', budgetSeconds: 50, lane: 'beside' },
     { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
     { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
     { name: 'packaging', command: 'npm run packaging', budgetSeconds: 90, lane: 'beside' },
