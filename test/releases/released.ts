@@ -15,32 +15,60 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { buildSync } from 'esbuild'
 
 const root = path.resolve(import.meta.dirname, '../..')
+/** The packages with native parts, and the fault-injection suite, which the archives lack. */
+const NOT_BUNDLED = ['@node-rs/crc32', 'level', 'lz4-napi', 'msgpackr', '*/jepsen-lite/index.js']
 
 /**
  * The program is unpacked into the checkout, so that it finds its dependencies in node_modules. Those that the product
  * no longer needs stay as devDependencies: `fast-xml-builder` for release 0.3.0.
  */
 export function releasedPackage(release: string): string {
-  const releases = path.join(root, 'data/releases')
-  const target = path.join(releases, release)
-  if (existsSync(target)) return target
-  mkdirSync(releases, { recursive: true })
-  const scratch = mkdtempSync(path.join(releases, 'unpacking-'))
-  execFileSync('tar', ['-xzf', path.join(import.meta.dirname, release, 'package.tgz'), '-C', scratch])
-  try {
-    renameSync(path.join(scratch, 'package'), target)
-  } catch (error) {
-    // Another test process has unpacked it first.
-    if (!existsSync(target)) throw error
-  }
-  rmSync(scratch, { recursive: true, force: true })
+  const target = path.join(root, 'data/releases', release)
+  const archive = path.join(import.meta.dirname, release, 'package.tgz')
+  makeOnce(target, (folder) => execFileSync('tar', ['-xzf', archive, '--strip-components=1', '-C', folder]))
   return target
 }
 
+/** The command line of a release. It is bundled on first use, since loading its modules would double the cost of a start. */
 export function releasedBin(release: string): string {
-  return path.join(releasedPackage(release), 'dist/node/cli/main.js')
+  const dist = path.join(releasedPackage(release), 'dist')
+  const target = path.join(dist, 'bin')
+  makeOnce(target, (outdir) =>
+    buildSync({
+      entryPoints: [path.join(dist, 'node/cli/main.js')],
+      outdir,
+      bundle: true,
+      splitting: true,
+      platform: 'node',
+      format: 'esm',
+      target: 'node20.19',
+      external: NOT_BUNDLED,
+      // Packages in CommonJS call `require` for Node's own modules.
+      banner: {
+        js: "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url);",
+      },
+    }),
+  )
+  return path.join(target, 'main.js')
+}
+
+/** Unless `target` exists, fills a new folder and renames it to that, so that other processes only find a complete one. */
+function makeOnce(target: string, fill: (folder: string) => unknown): void {
+  if (existsSync(target)) return
+  mkdirSync(path.dirname(target), { recursive: true })
+  const scratch = mkdtempSync(`${target}-`)
+  try {
+    fill(scratch)
+    renameSync(scratch, target)
+  } catch (error) {
+    // Another test process may have made it first.
+    if (!existsSync(target)) throw error
+  } finally {
+    rmSync(scratch, { recursive: true, force: true })
+  }
 }
 
 /** Unpacks a data directory that a release wrote. */
