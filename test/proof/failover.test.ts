@@ -7,6 +7,7 @@ import { startCluster } from './for-test.ts'
 import { Ledger, noViolations, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
+import { DEFAULT_SEGMENTS } from './process-cluster.ts'
 
 const MESSAGES = 20_000
 const KILLS = 5
@@ -24,7 +25,7 @@ async function client(servers: string[], name: string): Promise<Client> {
 beforeAll(packMeshmq, 200_000)
 
 it('loses, duplicates and reorders no message, and no publisher gets an error, while the leader is killed five times', async () => {
-  const running = await startCluster()
+  const running = await startCluster(DEFAULT_SEGMENTS)
   onTestFailed(() => console.info(`MESHMQ_PROOF_SEED=${seed}`))
   const random = new Random(seed)
   const ledger = new Ledger()
@@ -48,7 +49,7 @@ it('loses, duplicates and reorders no message, and no publisher gets an error, w
       publisher: `roaming-${i}`,
       topic: 'storm.roaming',
     }
-    publishers.push(publishLoad({ ...pinned, ledger, isEnough }), publishLoad({ ...roaming, ledger, isEnough }))
+    for (const each of [pinned, roaming]) publishers.push(publishLoad({ ...each, cluster: running, ledger, isEnough }))
   }
   const published = Promise.all(publishers)
 

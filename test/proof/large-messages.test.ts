@@ -4,6 +4,7 @@ import { type Client, connect } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
+import { DEFAULT_SEGMENTS } from './process-cluster.ts'
 
 const FULL_BYTES = 16 * 1024 * 1024
 const LARGE_MESSAGES = 8
@@ -19,7 +20,7 @@ beforeAll(packMeshmq, 200_000)
 it('keeps every large message while its leader is killed, and takes small ones between them', {
   timeout: TEST_MS,
 }, async () => {
-  const cluster = await startCluster()
+  const cluster = await startCluster(DEFAULT_SEGMENTS)
   const large = (await client(cluster.urls)).queue('large')
   const small = (await client(cluster.urls)).queue('small')
   await Promise.all([large.declare(), small.declare()])

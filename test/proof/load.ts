@@ -4,8 +4,10 @@
  */
 import { type Client, MeshError, type Message } from '../../client/index.ts'
 import type { Ledger, Numbered, Receipts } from './ledger.ts'
+import type { ProcessCluster } from './process-cluster.ts'
 
 export interface LoadOptions {
+  readonly cluster: ProcessCluster
   readonly client: Client
   readonly publisher: string
   readonly topic: string
@@ -24,7 +26,8 @@ const IN_FLIGHT_MAX = 1_000
  * Publishes numbered messages until `isEnough` returns true or a publish has failed. Resolves when each one is
  * confirmed or has failed.
  */
-export async function publishLoad({ client, publisher, topic, ledger, isEnough }: LoadOptions): Promise<void> {
+export async function publishLoad(options: LoadOptions): Promise<void> {
+  const { cluster, client, publisher, topic, ledger, isEnough } = options
   const inFlight = new Set<Promise<void>>()
   const publishOne = (message: Numbered) => {
     const published: Promise<void> = client
@@ -38,7 +41,7 @@ export async function publishLoad({ client, publisher, topic, ledger, isEnough }
   }
   while (!isEnough() && ledger.errors.length === 0) {
     for (let i = 0; i < BURST; i++) publishOne(ledger.next(publisher))
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
+    await cluster.pause(PAUSE_MS)
     while (inFlight.size >= IN_FLIGHT_MAX) await Promise.race(inFlight)
   }
   await Promise.all(inFlight)

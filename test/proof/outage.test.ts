@@ -34,7 +34,7 @@ it('keeps every confirmed message, in order, after kill -9 of all three nodes at
     })),
   )
   const published = Promise.all(
-    publishers.map((each) => publishLoad({ ...each, ledger, isEnough: () => ledger.acked >= enough })),
+    publishers.map((each) => publishLoad({ ...each, cluster, ledger, isEnough: () => ledger.acked >= enough })),
   )
   await eventually(() => ledger.acked > 1_000 && before.count > 500)
   // Like a power failure: no node can close its connections.
@@ -152,7 +152,7 @@ it('continues after kill -9 of a follower, and the follower catches up', async (
   await declareBound(publisher, 'all', 'load.#')
   await follower.kill()
   const isEnough = () => ledger.acked >= 2_000
-  await publishLoad({ client: publisher, publisher: 'p', topic: 'load.p', ledger, isEnough })
+  await publishLoad({ cluster, client: publisher, publisher: 'p', topic: 'load.p', ledger, isEnough })
   follower.start()
   await cluster.ready()
   await cluster.agreedState()

@@ -6,11 +6,12 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeOptions } from '../../node/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { agreedLeader, agreedState, HTTP_POLL_MS, isReady, requestUpgrade, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
-import { freePorts, realDiskFolder } from '../support/place.ts'
+import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place.ts'
 import { packedBin } from './packed.ts'
 
 /** Options for every node, except those that the cluster sets. */
@@ -21,6 +22,11 @@ const OUTPUT_BYTES_MAX = 64 * 1024
 const READY_MS = 90_000
 /** A stop that takes longer than this hangs. */
 const STOP_MS_MAX = 15_000
+/** While a node loads its program, traffic is this many times slower (`ProcessCluster.pause`). */
+const LOADING_SLOWDOWN = 10
+const TEST_OPTIONS: SharedOptions = { logger: 'info', segmentBytes: SMALL_SEGMENT_BYTES }
+/** Gives nodes log segments of the product's default size, instead of small ones. */
+export const DEFAULT_SEGMENTS: SharedOptions = { segmentBytes: undefined }
 
 const movableClock = new URL('./movable-clock.js', import.meta.url).href
 
@@ -32,6 +38,7 @@ export class NodeProcess {
   bin: string | undefined
   #child: ChildProcess | undefined
   #output = ''
+  #hasPrinted = false
   /** Describes an exit of the process that no test caused. */
   #unexpectedExit: string | undefined
 
@@ -53,6 +60,11 @@ export class NodeProcess {
     return this.#child !== undefined
   }
 
+  /** Whether the process has started and has not printed its first line yet, which it does when it listens. */
+  get isLoading(): boolean {
+    return this.running && !this.#hasPrinted
+  }
+
   get pid(): number {
     if (this.#child?.pid === undefined) throw new Error(`${this.id} does not run`)
     return this.#child.pid
@@ -66,8 +78,10 @@ export class NodeProcess {
     // The IPC channel closes when the parent is gone, so an aborted test leaves no node behind.
     const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     this.#child = child
+    this.#hasPrinted = false
     for (const stream of [child.stdout, child.stderr]) {
       stream!.setEncoding('utf8').on('data', (text: string) => {
+        if (this.#child === child) this.#hasPrinted = true
         this.#output = (this.#output + text).slice(-OUTPUT_BYTES_MAX)
       })
     }
@@ -155,7 +169,7 @@ export class ProcessCluster {
         dataDir: path.join(folder, id),
         cluster: Object.fromEntries(members),
       }
-      writeFileSync(config, JSON.stringify({ logger: 'info', ...options[i], ...own }))
+      writeFileSync(config, JSON.stringify({ ...TEST_OPTIONS, ...options[i], ...own }))
       return new NodeProcess(id, url, config)
     })
   }
@@ -183,6 +197,15 @@ export class ProcessCluster {
     }
     await eventually(isSettled, { withinMs: READY_MS, what, pollMs: HTTP_POLL_MS })
     this.#throwUnexpectedExit()
+  }
+
+  /**
+   * The pause between two steps of a test's traffic. It is longer while a node loads its program: the cluster does not
+   * change in that time, and traffic would take CPU time from the node. Nodes stop and catch up at the full rate.
+   */
+  async pause(ms: number): Promise<void> {
+    await delay(ms)
+    for (let i = 1; i < LOADING_SLOWDOWN && this.nodes.some(({ isLoading }) => isLoading); i++) await delay(ms)
   }
 
   /** Stops the node gracefully, and starts it with the program of a release, or else with the packed package. */

@@ -11,15 +11,16 @@ import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/place.ts'
 import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import type { NodeProcess } from './process-cluster.ts'
+import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 import { rounds } from './protocol-rounds.ts'
 
 const TEST_MS = 300_000
+const ROUND_PAUSE_MS = 50
 
 beforeAll(packMeshmq, 200_000)
 
 /** Runs the rounds of one protocol, at each node in turn, until it is closed. */
-function startTraffic(name: string, client: Client, nodes: readonly AdapterPorts[]) {
+function startTraffic(name: string, cluster: ProcessCluster, client: Client, nodes: readonly AdapterPorts[]) {
   const [confirmed, received] = [new Set<string>(), new Set<string>()]
   let [started, successesInRow, isClosed] = [0, 0, false]
   let lastError: unknown
@@ -33,9 +34,10 @@ function startTraffic(name: string, client: Client, nodes: readonly AdapterPorts
       successesInRow = 0
       lastError = error
     }
+    await cluster.pause(ROUND_PAUSE_MS)
     return isClosed
   }
-  const ended = eventually(runRound, { withinMs: TEST_MS })
+  const ended = eventually(runRound, { withinMs: TEST_MS, pollMs: 0 })
   return closeAfterTest({
     async expectWorksAtAllNodes() {
       successesInRow = 0
@@ -61,7 +63,7 @@ it(
     const ports = Array.from({ length: 3 }, () => Object.fromEntries(ADAPTERS.map((name) => [name, free.pop()])))
     const running = await startCluster(ports.map(adapterOptions), 3, released)
     const client = closeAfterTest(await connect({ servers: running.urls }))
-    const traffic = Object.keys(rounds).map((name) => startTraffic(name, client, ports))
+    const traffic = Object.keys(rounds).map((name) => startTraffic(name, running, client, ports))
     const expectAllWork = () => Promise.all(traffic.map((each) => each.expectWorksAtAllNodes()))
     const restart = async (node: NodeProcess, bin?: string) => {
       await running.restart(node, bin)

@@ -133,7 +133,7 @@ it.each([
       tracker.track('request to the old client', present.request('echo.old', number), ({ body }) =>
         expect(body).toBe(number),
       )
-      setTimeout(tick, 10)
+      void running.pause(10).then(tick)
     }
     tick()
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
