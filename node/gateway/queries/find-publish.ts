@@ -35,6 +35,8 @@ export async function findPublish(
 function messagesIn(entry: Entry, id: string): FoundPublish['messages'] {
   const reader = new MessageReader()
   for (const { session, frame, first, count } of framesOf(entry, ALL_SESSIONS)) {
+    // A stored Kafka batch holds no SNS publish, and reading its records would decompress it.
+    if (reader.readStoredBatch(entry, messagePosition(frame, 0)) !== undefined) continue
     const messages: FoundPublish['messages'][number][] = []
     for (let i = 0; i < count; i++) {
       const stored = reader.read(entry, messagePosition(frame, i), 1)
