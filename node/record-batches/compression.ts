@@ -7,7 +7,7 @@ import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
-/** The numbers of the codecs in a batch's attributes, by the names that the topic config `compression.type` uses. */
+/** The numbers of the codecs in a batch's attributes, by their names. */
 export const Codec = { uncompressed: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const
 
 /** The records of a batch cannot be decompressed. */

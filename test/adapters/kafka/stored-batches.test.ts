@@ -123,7 +123,7 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
     expect(before.records).toEqual(after.records)
   })
 
-  it("a consumer gets only the codecs that its library is known to have, or that the topic's config names", async () => {
+  it("a consumer gets only the codecs that its library is known to have, whatever the topic's config names", async () => {
     const { kafka, sdk, topic } = await setUp()
     for (const [, codec, compress] of COMPRESSORS) await kafka.produce(topic, recordsOf(2), { codec, compress })
     await settle(sdk, topic)
@@ -140,7 +140,7 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
       return pages.map(({ codecs }) => codecs.join(''))
     }
     expect(await codecsWith('producer')).toEqual(['10', '10', '12230', '12234'])
-    expect(await codecsWith('zstd')).toEqual(['104', '104', '12234', '12234'])
+    expect(await codecsWith('zstd')).toEqual(['10', '10', '12230', '12234'])
     expect(await codecsWith('uncompressed')).toEqual(['0', '0', '0', '0'])
   })
 

@@ -21,11 +21,9 @@ const BUILT_IN: readonly (readonly [software: RegExp, codecs: readonly number[]]
   [/^librdkafka$/, [...BASIC, Codec.snappy, Codec.lz4]],
 ]
 
-/** Returns the numbers of the codecs that a Fetch may send. A topic's `compression.type` can add one, or forbid all. */
+/** Returns the numbers of the codecs that a Fetch may send. A topic's `compression.type` can forbid all. */
 export function codecsFor({ clientSoftware, version }: RequestContext, configs: Configs): readonly number[] {
-  const type = configOf(configs, 'compression.type') as keyof typeof Codec | 'producer'
-  if (type === 'uncompressed') return [Codec.uncompressed]
-  const builtIn = BUILT_IN.find(([software]) => software.test(clientSoftware))?.[1] ?? BASIC
-  const codecs = type === 'producer' ? builtIn : [...builtIn, Codec[type]]
+  if (configOf(configs, 'compression.type') === 'uncompressed') return [Codec.uncompressed]
+  const codecs = BUILT_IN.find(([software]) => software.test(clientSoftware))?.[1] ?? BASIC
   return version < ZSTD_FROM_VERSION ? codecs.filter((codec) => codec !== Codec.zstd) : codecs
 }
