@@ -205,7 +205,7 @@ describe('the documents', () => {
   })
 
   it('list every folder of the product', () => {
-    const folderOf = (file: string) => (/^node\/\w+\//.exec(file) ?? /^[\w-]+\//.exec(file))![0]
+    const folderOf = (file: string) => (/^node\/[\w-]+\//.exec(file) ?? /^[\w-]+\//.exec(file))![0]
     const rows = tableRows(readText('docs/ARCHITECTURE.md'), 'Folder') ?? []
     const listed = rows.map(([folder]) => folder!.split(' ')[0])
     expect(listed.toSorted()).toEqual([...new Set([...sources.keys()].filter(isProduct).map(folderOf))].sort())
