@@ -1,6 +1,7 @@
 /**
  * Appends to the leader's log. The proposer batches the frames of one event-loop turn, from its own clients and from
- * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/ARCHITECTURE.md).
+ * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/ARCHITECTURE.md). While
+ * many clients are active, it batches the frames of several turns (proposal-hold.ts).
  *
  * The leader also drives machine time. It starts from the machine's time when the leader's no-op was applied, and
  * advances with the monotonic clock. So neither an outage nor a jump of the wall clock expires a session.
@@ -18,6 +19,7 @@ import type { FreeSpace } from '../disk/free-space.ts'
 import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
 import { PendingCopies } from './pending-copies.ts'
+import { ProposalHold } from './proposal-hold.ts'
 import { TimerWatch } from './timer-watch.ts'
 import { WaitingFrames } from './waiting-frames.ts'
 
@@ -75,6 +77,7 @@ export class Proposer implements FrameInbox {
   #machine: Pick<Machine, 'version'> | undefined
   #wallMs = 0
   #cancelRetry: (() => void) | undefined
+  readonly #hold: ProposalHold
   readonly #timers: TimerWatch
   readonly #clockTimers: TimerWatch
 
@@ -82,6 +85,7 @@ export class Proposer implements FrameInbox {
     this.#options = options
     const { clock, group, wallNow } = options
     const advance = () => this.gather(encodeNodeCommand(group, { type: 'advance' }))
+    this.#hold = new ProposalHold(clock, () => this.retry())
     this.#timers = new TimerWatch(clock, () => this.#timeMs(this.#timeBase!), advance)
     this.#clockTimers = new TimerWatch(clock, wallNow, advance)
   }
@@ -107,6 +111,7 @@ export class Proposer implements FrameInbox {
     this.#isLeading = false
     this.#timeBase = undefined
     this.#frames.clear()
+    this.#hold.end()
     this.#copies = new PendingCopies()
     this.#cancelRetry?.()
     this.#cancelRetry = undefined
@@ -130,7 +135,8 @@ export class Proposer implements FrameInbox {
   }
 
   /**
-   * Schedules another attempt to propose the waiting frames. Called after a commit, which may free capacity in the log.
+   * Schedules another attempt to propose the waiting frames. Called after an entry is applied, which may free capacity
+   * in the log or end a hold.
    */
   retry(): void {
     if (!this.#frames.isEmpty) this.#schedule()
@@ -162,7 +168,7 @@ export class Proposer implements FrameInbox {
   }
 
   #flush(): void {
-    if (this.#timeBase === undefined) return
+    if (this.#timeBase === undefined || this.#hold.holds(this.#frames.bytes, this.#options.machine.appliedIndex)) return
     this.#frames.drain((frames, bytes) => this.#propose(frames, bytes), this.#options.clock.now())
     if (!this.#frames.isEmpty) this.#retryLater()
   }
@@ -183,8 +189,10 @@ export class Proposer implements FrameInbox {
     const isClockKnown = rulesOf(this.#machine!.version).hasClock
     const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
     const proposed = this.#options.driver.propose(entry)
-    if (proposed !== undefined) this.#copies.proposed(frames, proposed.index)
-    return proposed !== undefined
+    if (proposed === undefined) return false
+    this.#copies.proposed(frames, proposed.index)
+    this.#hold.proposed(proposed.index, frames.length)
+    return true
   }
 
   #followClock(clockMs: number): void {

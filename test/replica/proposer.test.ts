@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { frameStart, readEntry } from '../../node/machine/entry/entry.ts'
 import { readFields } from '../../node/machine/entry/msgpack-reader.ts'
 import { encodeNodeCommand } from '../../node/machine/entry/node-command.ts'
+import { HOLD_BYTES_MAX, HOLD_FROM_FRAMES, HOLD_MS_MAX } from '../../node/replica/proposal-hold.ts'
 import { Proposer } from '../../node/replica/proposer.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import { ReportKind } from '../../wire/frames/job-reports.ts'
@@ -100,6 +101,43 @@ describe('the proposer', () => {
     expect(entries).toEqual([])
     clock.turn()
     expect(counts()).toEqual([2])
+  })
+
+  describe('while an entry with several frames is not applied', () => {
+    beforeEach(() => {
+      proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+      for (let i = 0; i < HOLD_FROM_FRAMES; i++) proposer.gather(frame())
+      clock.turn()
+      proposer.gather(frame())
+      clock.turn()
+    })
+
+    it('holds small frames until the first of them has waited for the longest time', () => {
+      clock.advance(HOLD_MS_MAX - 1)
+      proposer.gather(frame())
+      clock.turn()
+      expect(counts()).toEqual([HOLD_FROM_FRAMES])
+      clock.advance(1)
+      expect(counts()).toEqual([HOLD_FROM_FRAMES, 2])
+      expect(clock.timers).toBe(0)
+    })
+
+    it('stops holding when the frames have enough bytes', () => {
+      proposer.gather(frame(HOLD_BYTES_MAX))
+      clock.turn()
+      expect(counts()).toEqual([HOLD_FROM_FRAMES, 2])
+      expect(clock.timers).toBe(0)
+    })
+
+    it('drops held frames when it ends, and holds nothing in its next term', () => {
+      proposer.end()
+      expect(clock.timers).toBe(0)
+      proposer.lead()
+      proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+      proposer.gather(frame())
+      clock.turn()
+      expect(counts()).toEqual([HOLD_FROM_FRAMES, 1])
+    })
   })
 
   it('begins a new entry when one has enough bytes, and gives a larger frame an entry of its own', () => {
@@ -312,7 +350,8 @@ describe('the proposer', () => {
     expect(entries[0]!.length).toBeLessThan(1_000)
     isFull = false
     proposer.gather(publish)
-    clock.turn()
+    clock.advance(0)
+    clock.advance(HOLD_MS_MAX)
     expect(framesOf(entries[1]!)).toEqual([publish])
   })
 

@@ -3,21 +3,11 @@
  * ready again, while clients publish, query, and send each other requests. Some handlers outlast several restarts.
  */
 import type { Client } from '../../client/index.ts'
-import { fastDisk } from '../simulation/disk.ts'
-import { Scheduler } from '../simulation/scheduler.ts'
-import { Trace } from '../simulation/trace.ts'
 import { Random } from '../support/random.ts'
+import { calmCluster } from './calm-cluster.ts'
 import { SimulatedClient } from './client.ts'
-import { MembershipWatch } from './membership-watch.ts'
-import { Network } from './network.ts'
-import { SimulatedNode, type World } from './node.ts'
-import { Oracle } from './oracle.ts'
-import { installations } from './programs.ts'
-import { drawSwarm, type Swarm } from './swarm.ts'
 
 const ROUNDS = 2
-/** No step of a run takes this long, in simulated milliseconds. */
-const STEP_MS_MAX = 60_000
 
 export interface RollingRestart {
   readonly failures: string[]
@@ -29,41 +19,12 @@ export interface RollingRestart {
 
 export async function runRollingRestart(seed: number, print?: (line: string) => void): Promise<RollingRestart> {
   const random = new Random(seed)
-  const scheduler = new Scheduler(3)
-  const trace = new Trace(() => scheduler.now(), print)
-  const network = new Network(scheduler, random.fork(), trace)
-  network.conditions = { delayMs: [0.05, random.pick([0.5, 5])], spikeChance: random.pick([0, 0.02]), spikeMs: 30 }
-  const result: RollingRestart = { failures: [], calls: {}, slowestMs: {} }
-  const ids = ['n1', 'n2', 'n3']
-  const world: World = {
-    ids,
-    installations: await installations(),
-    swarm: calm(drawSwarm(random.fork())),
-    scheduler,
-    network,
-    oracle: new Oracle(),
-    members: new MembershipWatch(network, () => {}),
-    trace,
-    onMoment: () => {},
-    onDiskFailure: () => {},
-    onOutdated: () => {},
-    onFailure: (error) => result.failures.push(`node: ${error}`),
-  }
-  const nodes = ids.map((id) => new SimulatedNode(id, world, random.fork(), 'present'))
-
-  /** Runs `begin` as an event after `afterMs`, and then advances simulated time until `isDone`. */
-  async function step(afterMs: number, begin: () => void, isDone: () => boolean): Promise<void> {
-    const check = () => {
-      for (const node of nodes) node.observe()
-    }
-    let hasBegun = false
-    scheduler.after(afterMs, () => {
-      hasBegun = true
-      begin()
-    })
-    await scheduler.runUntil(scheduler.now() + STEP_MS_MAX, check, () => hasBegun && isDone())
-    if (!isDone()) throw new Error(`seed ${seed}: never true: ${isDone}; ${result.failures}`)
-  }
+  const { scheduler, network, ids, nodes, failures, step, areReady } = await calmCluster(
+    random,
+    () => ({ delayMs: [0.05, random.pick([0.5, 5])], spikeChance: random.pick([0, 0.02]), spikeMs: 30 }),
+    print,
+  )
+  const result: RollingRestart = { failures, calls: {}, slowestMs: {} }
 
   let open = 0
   function note(what: string, call: Promise<unknown>, handlerMs = 0): void {
@@ -95,7 +56,6 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
     tick()
   }
 
-  const areReady = () => nodes.every(({ core }) => core?.replica.ready === true)
   const areCallsOver = () => open === 0
   await step(0, () => nodes.map((node) => node.start()), areReady)
   await step(0, () => ids.map((_, index) => note('connect', work(index))), areCallsOver)
@@ -112,10 +72,4 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
   }
   await step(0, () => (isBusy = false), areCallsOver)
   return result
-}
-
-/** Keeps only the sizes of caches and checkpoints random. */
-function calm(swarm: Swarm): Swarm {
-  const timeouts = { nodeGraceMs: 10_000, sessionLeaseMs: 60_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
-  return { ...swarm, ...timeouts, disk: fastDisk, clockSkew: 0, upgrade: undefined }
 }
