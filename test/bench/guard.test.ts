@@ -54,20 +54,20 @@ it('the count of executed code includes every call of a function that is hot eno
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = path.join(folder, 'hot.mjs')
   const hot = `const twice = (n) => 2 * n
-    export function run() { let sum = 0; for (let i = 0; i < 100_000; i++) sum += twice(i); return sum }`
+    export function run() { let sum = 0; for (let i = 0; i < 1_000; i++) sum += twice(i); return sum }`
   writeFileSync(file, hot)
   const program = `import { CodeRun } from '${new URL('../../bench/guard/code-run.ts', import.meta.url)}'
     const code = new CodeRun()
     await code.start()
     const { run } = await import('${pathToFileURL(file)}')
-    run()
+    for (let i = 0; i < 3_000; i++) run()
     await code.reset()
     run()
     process.stdout.write(String((await code.take()).find(({ name }) => name === 'twice')?.calls))`
   const main = path.join(folder, 'main.mjs')
   writeFileSync(main, program)
   const args = [...v8Options, ...codeRunOptions, '--import=tsx', main]
-  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('100000')
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('1000')
 })
 
 describe('the count of allocated bytes', () => {
