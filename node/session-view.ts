@@ -2,8 +2,10 @@
  * What the adapters may read from the node's replica. Each session has a view that checks the permissions of its user at
  * every call, by the table `viewPermissions` (ADR 41).
  */
+
 import { MeshError } from '../wire/errors.ts'
 import { missingPermission, type Permission } from '../wire/model/permissions.ts'
+import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'
 import { inSlices, runInSlices } from './base/time-slice.ts'
@@ -43,6 +45,8 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Permission | 'owner
   keyNames: ['queues'],
   whyUnusable: ['queues'],
   poppable: ['queues'],
+  nextPopped: ['queues'],
+  feedsOthers: ['queues'],
   unread: ['queues'],
   needsOf: ['queues'],
 }
@@ -155,6 +159,8 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
     keyNames: async (test) => allowedAmong('keyNames', await runInSlices(systemClock, machine.redis.names(test))),
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),
+    nextPopped: lookup('nextPopped', (name, end: ListEnd) => machine.redis.nextPopped(name, end)),
+    feedsOthers: lookup('feedsOthers', (name) => machine.redis.feedsOthers(name)),
     poppable: lookup('poppable', (name) => machine.redis.poppable(name)),
     unread: lookup('unread', (name, group: string) => machine.redis.unread(name, group)),
     needsOf: (transaction) => machine.redis.needsOf(transaction).filter(({ name }) => allows('needsOf', name)),

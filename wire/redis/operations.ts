@@ -218,6 +218,8 @@ export interface Condition {
   readonly kinds?: readonly KeyKind[] | undefined
   /** Elements that must still be in the list, and not in flight to a consumer. */
   readonly messages?: readonly MessageHandle[] | undefined
+  /** The first of `messages` must be the element that a pop at this end would take. Since machine version 6. */
+  readonly nextAt?: ListEnd | undefined
 }
 
 /**

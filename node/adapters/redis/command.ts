@@ -88,8 +88,11 @@ export interface ListChanges {
 export interface UnpredictedList {
   /** An upper bound of the number of elements that these commands take from the list. */
   readonly takenMax: number
-  /** The lists whose elements may have been moved into the list. The list itself is among them if it was rotated. */
-  readonly sources: ReadonlySet<string>
+  /**
+   * The lists whose elements may have been moved into the list. The list itself is among them if it was rotated. If a
+   * source has only lost one element, its value is the end at which that was popped.
+   */
+  readonly sources: ReadonlyMap<string, ListEnd | undefined>
   /** The elements that the transaction has pushed to the list or to one of the sources. */
   readonly pushed: readonly PushedElement[]
 }
@@ -100,6 +103,8 @@ export interface Plan {
   readonly reads: Reads
   /** True if the commands are those of an EXEC. Blocking commands then do not wait. */
   readonly isTransaction: boolean
+  /** Whether the requests come from several connections. */
+  readonly isShared: boolean
   /** For how long the command has been blocked before this attempt. */
   readonly waitedMs: number
   name(key: Buffer | undefined): string

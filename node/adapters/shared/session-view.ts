@@ -2,11 +2,13 @@
  * The interfaces through which adapters read the node's replica. They take the cluster's full names, not those of a
  * protocol. The replica has applied every command whose result the adapter has, but may lag behind other nodes.
  */
+
 import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type {
   PartitionOffsets,
   StreamCounts,
@@ -14,7 +16,7 @@ import type {
   StreamInfo,
   StreamMetadata,
 } from '../../../wire/model/stream.ts'
-import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { ListEnd, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need } from '../../../wire/redis/results.ts'
 
 export interface ReplicaBinding {
@@ -131,6 +133,10 @@ export interface SessionView {
   whyUnusable(name: string): string | undefined
   /** How many elements could be popped from the list now. */
   poppable(name: string): number | undefined
+  /** The element that a pop at this end would take. Undefined if there is none, or if keys or priorities decide that. */
+  nextPopped(name: string, end: ListEnd): MessageHandle | undefined
+  /** Whether an XADD to the stream also reaches queues or other streams. */
+  feedsOthers(name: string): boolean | undefined
   /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
   unread(name: string, group: string): number | undefined
   /**

@@ -34,7 +34,7 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
  * contain further messages, possibly with gaps, so the caller must stop after `most`.
  */
 export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRange[] {
-  const { lists, possiblePoison } = backlog.capture()
+  const { lists, possiblePoison } = backlog.captureUnkeyed()
   const ranges: MessageRange[] = []
   const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.capture() ?? []
   const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...possiblePoison]

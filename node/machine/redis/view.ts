@@ -2,15 +2,20 @@
  * Read-only access to the Redis keys, for the node that serves Redis clients. Do not keep the view beyond the next log
  * entry.
  */
+
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
+import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
 import { needsOf } from './checks/needs.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
-import { poppable } from './commands/lists.ts'
+import { nextPopped, poppable } from './commands/lists.ts'
 import type { Now } from './commands/polls.ts'
+import { othersOf } from './commands/streams.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
 import { changeNothing, readTransactions } from './transactions.ts'
@@ -50,6 +55,15 @@ export class RedisView {
   #now(clockMs: number): Now {
     const { timeMs, wallMs } = this.#state
     return { nowMs: timeMs + Math.max(0, clockMs - wallMs), clockMs }
+  }
+
+  nextPopped(name: string, end: ListEnd): MessageHandle | undefined {
+    return nextPopped(this.#state, name, end)
+  }
+
+  /** Whether an XADD to the stream also reaches queues or other streams. */
+  feedsOthers(name: string): boolean {
+    return isStored(othersOf(this.#state, name))
   }
 
   describe(name: string): KeyDescription {

@@ -1,7 +1,9 @@
 /** The small writes of several connections, which share pipelines. */
 import type { Redis, RedisOptions } from 'ioredis'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { Planner } from '../../../node/adapters/redis/execution/planner.ts'
 import { RedisGateway } from '../../../node/gateway/redis/gateway.ts'
+import { Traffic } from '../../../node/gateway/traffic.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -184,4 +186,45 @@ it('An unknown outcome closes the connections of its pipeline, and gives none of
   const pipelines = watchPipelines(stopOthers)
   const errors = await Promise.all(all.map((redis) => errorOf(redis.incr('count'))))
   expect([errors, pipelines.length]).toEqual([all.map(() => 'Connection is closed.'), 1])
+})
+
+it('Pushes to a full list are each sent at most twice, and a bound queue counts each refusal once', async () => {
+  const [all, list, stream, client] = [await clients(30), newKey(), newKey(), await sdk()]
+  await client.queue(list).declare({ maxLength: 2, overflow: 'reject' })
+  await client.queue(list).bind(stream)
+  const refused = vi.spyOn(Traffic.prototype, 'countRefused')
+  const frames = vi.spyOn(Planner.prototype, 'frame')
+  onTestFinished(() => void [refused.mockRestore(), frames.mockRestore()])
+  const added = await Promise.all(all.map((redis) => outcomeOf(redis.xadd(stream, '*', 'f', 'v'))))
+  expect(added.filter((reply) => reply === 'OOM')).toHaveLength(28)
+  expect(refused.mock.calls.reduce((sum, [, count = 1]) => sum + count, 0)).toBe(28)
+  frames.mockClear()
+  expect(await Promise.all(all.map((redis) => outcomeOf(redis.rpush(list, 'x'))))).toEqual(Array(30).fill('OOM'))
+  expect((frames.mock.contexts as Planner[]).flatMap(({ steps }) => steps).length).toBeLessThanOrEqual(2 * all.length)
+})
+
+it('Connections share nothing while the cluster has machine version 5', async () => {
+  const old = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, machineVersionMax: 5 }, 1))
+  const all = upTo(5).map(() => redisAt(old))
+  await Promise.all(all.map((redis) => redis.exists('none')))
+  const pipelines = watchPipelines()
+  await Promise.all(all.map((redis, i) => redis.set(`key${i}`, i)))
+  expect(new Set(pipelines).size).toBe(5)
+})
+
+it.each([
+  ['a push behind the moved element', 'lpush', 'a', 1, 1],
+  ['a push in front of it', 'rpush', 'old', 2, 1],
+] as const)('LREM after a move is right in spite of %s', async (_, push, moved, attempts, removed) => {
+  const [[redis, other], source, target] = [await clients(2), newKey(), newKey()]
+  await redis!.lpush(source, 'a', 'b')
+  await redis!.lpush(target, push === 'lpush' ? 'old' : 'other')
+  let isPushed = false
+  const pipelines = watchPipelines(async () => {
+    if (isPushed) return
+    isPushed = true
+    await other![push](source, 'old')
+  })
+  const replies = await redis!.multi().rpoplpush(source, target).lrem(target, 1, 'old').exec()
+  expect([replies!.map(([, reply]) => reply), pipelines.length - 1]).toEqual([[moved, removed], attempts])
 })

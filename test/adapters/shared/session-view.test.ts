@@ -148,6 +148,8 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   keyNames: async (view) => (await view.keyNames(() => true)).includes('shop.events'),
   whyUnusable: (view) => view.whyUnusable('shop.wide') !== undefined,
   poppable: (view) => view.poppable('shop.jobs') !== undefined,
+  nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,
+  feedsOthers: (view) => view.feedsOthers('shop.events') !== undefined,
   unread: (view) => view.unread('shop.events', 'readers') !== undefined,
   needsOf: (view) =>
     view.needsOf({ operations: [{ type: 'range', name: 'shop.events', from: '5-0', to: '6-0', max: 1 }] }).length > 0,

@@ -192,17 +192,25 @@ async function lremBySearch(
   const max = Math.abs(count) || Number.MAX_SAFE_INTEGER
   const pushed = list.pushed.filter(({ message }) => value.equals(stringOf(message))).map(({ number }) => number)
   const messages: MessageHandle[] = []
-  for (const each of new Set([name, ...sources])) {
+  for (const each of new Set([name, ...sources.keys()])) {
+    // If only one element can come from a source, pushes to that source need not cause a conflict.
+    const end = sources.get(each)
+    const next = end && reads.view.nextPopped(each, end)
+    if (next !== undefined) {
+      messages.push(...(await findEqual(reads, [next], value, 1)))
+      plan.require({ name: each, messages: [next], nextAt: end })
+      continue
+    }
     const peeked = reads.one({ type: 'peek', name: each, start: 0, stop: -1 })
     const { version } = reads.describe(each)
     const stored = hasFailed(peeked, 'wrongKind') ? [] : succeeded(peeked).messages
     const most = sources.has(each) ? Number.POSITIVE_INFINITY : max + takenMax
     const equal = await findEqual(reads, count < 0 ? stored.toReversed() : stored, value, most)
     messages.push(...equal)
-    if (messages.length + pushed.length > limits.removedMessagesMax)
-      throw refusal(`LREM after a pop or a move can choose among ${limits.removedMessagesMax} equal elements`)
     plan.require(equal.length === most ? { name: each, messages: equal } : { name: each, version })
   }
+  if (messages.length + pushed.length > limits.removedMessagesMax)
+    throw refusal(`LREM after a pop or a move can choose among ${limits.removedMessagesMax} equal elements`)
   const result = plan.add({
     type: 'remove',
     name,

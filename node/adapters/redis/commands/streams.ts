@@ -60,7 +60,9 @@ function add(plan: Plan, args: Args): Answer {
   const name = plan.name(args[1])
   const isAlike = (other: Args) =>
     hasFields(other) && args.every((arg, i) => i === 0 || i > end || isSame(arg, other[i]!))
-  const isJoined = given.id === undefined && trim?.max === undefined
+  // A full queue that is bound to the stream would refuse all merged commands, also those of other connections.
+  const mayBeRefused = plan.isShared && plan.reads.view.feedsOthers(name) === true
+  const isJoined = given.id === undefined && trim?.max === undefined && !mayBeRefused
   const messages = [args, ...(isJoined ? plan.mergeFollowing(isAlike) : [])].map((each) =>
     messageOfFields(each, end + 1),
   )

@@ -115,6 +115,8 @@ export class Executor {
     const { services, login, database } = this.#connection
     const { session } = raw
     if (services.connections.size === 1 || requests.length > SHARED_REQUESTS_MAX) return undefined
+    // Before machine version 6, writers of one key cannot take turns, and a loser would hold up the others for ever.
+    if (services.host.publicFacts.version < SHARING_VERSION) return undefined
     const names: string[] = []
     let bytesLeft = SHARED_BYTES_MAX
     for (const { command, args, bytes } of requests) {
@@ -131,6 +133,7 @@ export class Executor {
   /** Makes one attempt to apply the requests of several connections, through the session of this one. */
   async #carry(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
     const plan = new Planner(this.#connection, new Reads(this.#connection.services.host, raw.session), requests, false)
+    plan.isShared = true
     try {
       const { applied, stopped, stop } = await this.#attempt(raw, plan, undefined)
       const replies: Reply[] = []
@@ -141,9 +144,9 @@ export class Executor {
         else for (let i = 0; i < count; i++) replies.push(reply)
       }
       if (!(stop instanceof ErrorReply)) return { replies }
-      // Merged commands are rejected together, although there may be room for some of them.
-      if (stopped!.count > 1) return { replies, failure: { count: stopped!.count } }
-      return { replies: [...replies, stop] }
+      // A rejection ends its pipeline. The later commands may be rejected too, as pushes to a full list are, so each
+      // connection sends them by itself. So do those of merged commands, since there may be room for some of them.
+      return { replies: stopped!.count > 1 ? replies : [...replies, stop], failure: { count: requests.length } }
     } catch (thrown) {
       const count = plan.requestCount
       const isUnavailable = thrown instanceof MeshError && UNAVAILABLE.includes(thrown.code)

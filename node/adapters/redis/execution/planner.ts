@@ -14,6 +14,7 @@ import {
   type Condition,
   deletesKey,
   isRead,
+  type ListEnd,
   messageDestination,
   namesOf,
   type Operation,
@@ -78,6 +79,7 @@ export class Planner implements Plan {
   readonly steps: Step[] = []
   readonly reads: Reads
   readonly isTransaction: boolean
+  isShared = false
   readonly connection: Connection
   readonly #requests: readonly Request[]
   /** The index of the next request to plan. */
@@ -341,7 +343,13 @@ function unpredicted(name: string, { operations, messages }: Step): UnpredictedL
     for (const end = number + (('count' in each) ? each.count : 0); number < end; number++)
       if (each.type === 'push' && reaches(each.name)) pushed.push({ number, message: messages[number]!.message })
   }
-  return { takenMax, sources, pushed }
+  return { takenMax, sources: new Map([...sources].map((each) => [each, onlyPopOf(each, operations)])), pushed }
+}
+
+/** If the operations do nothing with the list but pop one element, returns the end of that pop. */
+function onlyPopOf(name: string, operations: readonly Operation[]): ListEnd | undefined {
+  const [only, ...others] = operations.filter((each) => !isRead(each) && namesOf(each).includes(name))
+  return others.length === 0 && only?.type === 'pop' && only.max === 1 && only.to?.name !== name ? only.end : undefined
 }
 
 function dependOn(name: string): never {

@@ -5,7 +5,7 @@ import { KeyWrites } from '../../delivery/key-writes.ts'
 import { isStored } from '../../routing/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { withEstimatedSize } from '../../state/size-estimate.ts'
-import { Queue, type Route } from '../../state/state.ts'
+import { Queue, type Route, type State, settingOf } from '../../state/state.ts'
 import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
 import { lastIdsRejection, othersOf } from '../commands/streams.ts'
 import { ensureStore } from '../commands/values.ts'
@@ -41,6 +41,15 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
   return undefined
 }
 
+/** Whether the operation adds messages to a list that has `maxBytes`, or may get it from an override. */
+function addsToSizedList(state: State, operation: Operation): boolean {
+  const isSized = (queue: Queue | undefined) =>
+    queue === undefined ? state.overrides.limitsBytes : settingOf(state, queue, 'maxBytes') !== undefined
+  if (operation.type === 'append') return othersOf(state, operation.name).queues.some(isSized)
+  const target = operation.type === 'pop' ? operation.to : operation.type === 'push' ? operation : undefined
+  return target !== undefined && isSized(state.queues.get(target.name))
+}
+
 /** Checks that a Redis transaction's messages fit into their lists, including lists that it has yet to create. */
 class ListCapacity {
   readonly #scope: WriteScope
@@ -52,7 +61,7 @@ class ListCapacity {
    * part of the state.
    */
   #placeholders: Map<string, Queue> | undefined
-  /** Undefined if the transaction has no LREM and no size is limited, and before machine version 6. */
+  /** Undefined if the transaction has no LREM and adds to no list with `maxBytes`, and before machine version 6. */
   readonly #taken: TakenElements | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {
@@ -60,8 +69,8 @@ class ListCapacity {
     this.#capacity = new Capacity(scope.context, scope.session, [])
     const { state } = scope
     if (!state.rules.countsNetListGrowth) return
-    const limitsBytes = state.byteLimits > 0 || state.overrides.limitsBytes
-    if (operations.some(({ type }) => type === 'remove' || (type === 'pop' && limitsBytes)))
+    const has = (type: Operation['type']) => operations.some((each) => each.type === type)
+    if (has('remove') || (has('pop') && operations.some((each) => addsToSizedList(state, each))))
       this.#taken = takenElements(scope, operations)
     if (operations.length === 1) return
     for (const [queue, { messages, bytes }] of removalsOf(state, operations, this.#taken))

@@ -5,7 +5,7 @@
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { describe, type ReadScope } from '../commands/keys.ts'
-import { isReady } from '../commands/lists.ts'
+import { isReady, nextPopped } from '../commands/lists.ts'
 import { needsOf } from './needs.ts'
 import { denyTransaction } from './permissions.ts'
 
@@ -23,8 +23,12 @@ export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | 
   return needs.length > 0 ? { needs } : undefined
 }
 
-function holds(scope: ReadScope, { name, version, kinds, messages = [] }: Condition): boolean {
+function holds(scope: ReadScope, { name, version, kinds, messages = [], nextAt }: Condition): boolean {
   const key = describe(scope, name)
   if ((version ?? key.version) !== key.version || kinds?.includes(key.kind) === false) return false
+  if (nextAt !== undefined && scope.state.rules.usesBothListEnds) {
+    const [next, [wanted]] = [nextPopped(scope.state, name, nextAt), messages]
+    if (next === undefined || next.index !== wanted?.index || next.position !== wanted.position) return false
+  }
   return messages.every((handle) => isReady(scope.state.queues.get(name), handle))
 }

@@ -127,6 +127,7 @@ const condition = fields({
   version: optional((value) => typeof value === 'string'),
   kinds: optional(listOf(oneOf(keyKinds), keyKinds.length)),
   messages: optional(messages),
+  nextAt: optional(end),
 })
 const sealedIds = fields({
   streamId: whole,
