@@ -66,6 +66,8 @@ beforeAll(async () => {
   await node.ready()
   const { client, raw, view } = await logIn('master')
   root = client
+  await root.queue('shop.list').declare()
+  await root.queue('shop.list').send('x')
   await root.queue('shop.failed').declare()
   await raw.command({ type: 'configureQueue', queue: 'shop.jobs', settings: { deadLetter: 'shop.failed', protocol } })
   await root.queue('hidden.jobs').declare({ deadLetter: 'shop.failed' })

@@ -189,11 +189,14 @@ export class Executor {
 
   /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
   async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
-    const { host, locks } = this.#connection.services
+    const { host, locks, sharedPipelines } = this.#connection.services
+    const written = this.#firstWrittenKey(all)
     const reads = new Reads(host, raw.session)
     let [requests, release] = [all, () => {}]
     try {
       for (let isLocked = false; ; ) {
+        const turn = written === undefined ? undefined : sharedPipelines.endOfTurn(written, host.config.id)
+        if (turn !== undefined) await turn
         host.redis.pins.begin(raw.session)
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
@@ -222,6 +225,12 @@ export class Executor {
     } finally {
       release()
     }
+  }
+
+  /** Returns the key of the first simple write among the requests, such as INCR, for which writers may take turns. */
+  #firstWrittenKey(requests: readonly Request[]): string | undefined {
+    const write = requests.find(({ command, args }) => (command as PlannedCommand).mayShare?.(args))
+    return write && validNameOf(write.args[1]!, this.#connection.database)
   }
 
   /**

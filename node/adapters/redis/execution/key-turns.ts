@@ -1,7 +1,7 @@
 /**
  * Lets the writers of one key take turns. A command such as INCR is applied only if its key has not changed since it
- * was planned, so a shared pipeline that writes the key without a break would defeat every other writer for ever. Each
- * node sees all conflicts in the log, and holds back its shared pipelines until the losers have had their turns.
+ * was planned, so a client or a shared pipeline that writes the key without a break would defeat every other writer for ever. Each
+ * node sees all conflicts in the log, and holds back its writes until the losers have had their turns.
  *
  * The turns only make conflicts rare. The conditions in the pipelines keep the writes correct without them.
  */
@@ -20,6 +20,8 @@ export type Writer = object | string
 
 interface Line {
   readonly writers: Writer[]
+  /** Called when the turn of the first writer ends. */
+  readonly waiters: (() => void)[]
   cancelTimer(): void
 }
 
@@ -45,6 +47,12 @@ export class KeyTurns {
     return (this.#lines.get(name)?.writers[0] ?? writer) !== writer
   }
 
+  /** Resolves when the key's current turn ends. Returns undefined if the writer need not wait for that. */
+  endOfTurn(name: string, writer: Writer): Promise<void> | undefined {
+    if (!this.mustWait(name, writer)) return undefined
+    return new Promise((resolve) => void this.#lines.get(name)!.waiters.push(resolve))
+  }
+
   /** Call it with the result of every pipeline in the log. */
   observe(writer: Writer, { checkedKeys, conflict }: Pick<PipelineResult, 'checkedKeys' | 'conflict'>): void {
     if (this.#lines.size > 0) for (const name of checkedKeys ?? []) this.#leave(name, writer)
@@ -56,7 +64,11 @@ export class KeyTurns {
 
   #beginTurn(name: string, writers: Writer[]): void {
     const turnMs = Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, TURN_ROUND_TRIPS * this.roundTripMs))
-    this.#lines.set(name, { writers, cancelTimer: this.#clock.setTimer(turnMs, () => this.#leave(name, writers[0]!)) })
+    this.#lines.set(name, {
+      writers,
+      waiters: [],
+      cancelTimer: this.#clock.setTimer(turnMs, () => this.#leave(name, writers[0]!)),
+    })
   }
 
   #leave(name: string, writer: Writer): void {
@@ -68,6 +80,7 @@ export class KeyTurns {
     line.cancelTimer()
     if (line.writers.length === 0) this.#lines.delete(name)
     else this.#beginTurn(name, line.writers)
+    for (const wake of line.waiters) wake()
     this.#onTurn()
   }
 }

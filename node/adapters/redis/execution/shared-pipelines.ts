@@ -85,6 +85,14 @@ export class SharedPipelines<Request> {
     return new Promise((resolve, reject) => group.waiting.push({ member, resolve, reject }))
   }
 
+  /**
+   * For a connection of this `node` that sends its own pipeline: resolves when the key's current turn ends, if that is
+   * the turn of another writer. It waits for only one turn, since it gets into the line only by losing a conflict.
+   */
+  endOfTurn(name: string, node: string): Promise<void> | undefined {
+    return this.#turns.endOfTurn(name, node)
+  }
+
   #schedule(group: Group<Request>): void {
     if (this.#due.size === 0) this.#clock.defer(() => this.#sendDue())
     this.#due.add(group)
