@@ -1,6 +1,6 @@
 /**
  * Decides when the leader holds small frames back, so that more of them share the next entry
- * (docs/internals/adr/0046). Each entry costs every node a write, a sync and messages to peers, whatever its size.
+ * (docs/internals/adr/0045). Each entry costs every node a write, a sync and messages to peers, whatever its size.
  *
  * Frames are held only while the previous entry is not applied, and only if that entry had several frames, which shows
  * that many clients are active. A timer bounds the wait, so a slow network or disk does not lengthen it.
