@@ -183,7 +183,7 @@ describe("a session's view", () => {
   it('shows an exclusive queue to its owner without a permission, and lists it for nobody', async () => {
     const { raw, view } = await addUser('owner', users.queues)
     await raw.command({ type: 'configureQueue', queue: 'shop.own', settings: { exclusive: true, durable: false } })
-    expect(await view.sharedQueueNames('shop.')).toEqual(['shop.failed', 'shop.jobs'])
+    expect(await view.sharedQueueNames('shop.')).toEqual(['shop.list', 'shop.failed', 'shop.jobs'])
     await root.admin.setUser('owner', { rights: { queues: ['other'] } })
     const other = (await logIn(tokenOf('owner'))).view
     const seen = [view, other].map((each) => [
