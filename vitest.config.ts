@@ -59,7 +59,8 @@ const projects = [
     ),
     ...withProcesses,
   },
-  // These fill the machine or the log to its limits, or count the work of that. Each takes seconds of CPU time.
+  // These fill the machine or the log to its limits, count the work of that, or try many random or damaged inputs. Each
+  // takes seconds of CPU time.
   {
     name: 'scale-isolated',
     include: files('machine/{growth,apply/work-count,kafka/producers/limits}', 'storage/stalls'),
@@ -72,8 +73,9 @@ const projects = [
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
       'machine/{redis,kafka/producers}/random',
+      'machine/{fuzz,checkpoint/{format,large-state},redis/{lengths,limits},sqs/redelivery.property}',
       'releases/machine',
-      'storage/{compaction-bound,compaction-cuts,level-store}',
+      'storage/{compaction-bound,compaction-cuts,compaction.property,level-store,recovery,repair}',
     ),
     isolate: false,
   },
