@@ -7,7 +7,11 @@ export interface RedisServices {
    * Keeps messages on disk while a reply is built from them. From `begin` until `end` or the next `begin`, the messages
    * in the session's pipeline results stay, even if they are removed from their lists or streams.
    */
-  readonly pins: { begin(session: number): void; end(session: number): void }
+  readonly pins: {
+    begin(session: number): void
+    add(session: number, result: PipelineResult): void
+    end(session: number): void
+  }
   /** Runs reads and empty polls with the session's permissions. Returns undefined if the session has ended. */
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
   /** Whether the transactions have only reads and polls that find nothing in the replica, which may be stale. */

@@ -83,7 +83,8 @@ it('Increments at all nodes are linearizable, and every writer gets through whil
   const work = async (redis: Redis, number: number) => {
     for (let i = 0; i < 300 && Math.min(...counts) < 4; i++) {
       const before = highest
-      const value = number % 6 === 0 ? Number((await redis.multi().incr(key).exec())![0]![1]) : await redis.incr(key)
+      const inMulti = async () => Number((await redis.multi().incr(`${key}.${number}`).incr(key).exec())![1]![1])
+      const value = number % 6 === 0 ? await inMulti() : await redis.incr(key)
       expect(value).toBeGreaterThan(before)
       highest = Math.max(highest, value)
       seen.push(value)
@@ -227,4 +228,19 @@ it.each([
   })
   const replies = await redis!.multi().rpoplpush(source, target).lrem(target, 1, 'old').exec()
   expect([replies!.map(([, reply]) => reply), pipelines.length - 1]).toEqual([[moved, removed], attempts])
+})
+
+it('LREM after a move fails with its cause if another consumer always takes the next element first', async () => {
+  const [[redis, other], source, target] = [await clients(2), newKey(), newKey()]
+  await redis!.lpush(source, ...upTo(200))
+  let isPopping = false
+  watchPipelines(async () => {
+    if (isPopping) return
+    isPopping = true
+    await other!.rpop(source)
+    isPopping = false
+  })
+  const transaction = redis!.multi().rpoplpush(source, target).lrem(target, 1, 'old').exec()
+  await expect(transaction).rejects.toThrow('other clients keep changing')
+  expect([await redis!.llen(source), await redis!.llen(target)]).toEqual([100, 0])
 })

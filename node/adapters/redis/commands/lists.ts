@@ -195,7 +195,7 @@ async function lremBySearch(
   for (const each of new Set([name, ...sources.keys()])) {
     // If only one element can come from a source, pushes to that source need not cause a conflict.
     const end = sources.get(each)
-    const next = end && reads.view.nextPopped(each, end)
+    const next = end && reads.nextPopped(each, end)
     if (next !== undefined) {
       messages.push(...(await findEqual(reads, [next], value, 1)))
       plan.require({ name: each, messages: [next], nextAt: end })

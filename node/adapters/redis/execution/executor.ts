@@ -26,7 +26,8 @@ import { Blocked } from './waiters.ts'
 const WINDOW_MAX = 4_096
 /**
  * The most attempts to send a transaction that carries the ids of sealed stream entries. An attempt fails if other
- * consumers have meanwhile moved the Redis group past those entries, so that other ids are needed.
+ * consumers have meanwhile moved the Redis group past those entries, so that other ids are needed. The limit also
+ * applies to a transaction that depends on the next element of a list.
  */
 const ATTEMPTS_MAX = 100
 /** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
@@ -190,12 +191,12 @@ export class Executor {
   /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
   async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
     const { host, locks, sharedPipelines } = this.#connection.services
-    const written = this.#firstWrittenKey(all)
+    const written = this.#writtenKeys(all)
     const reads = new Reads(host, raw.session)
     let [requests, release] = [all, () => {}]
     try {
-      for (let isLocked = false; ; ) {
-        const turn = written === undefined ? undefined : sharedPipelines.endOfTurn(written, host.config.id)
+      for (let isLocked = false, overtaken = 0; ; ) {
+        const turn = sharedPipelines.endOfTurn(written, host.config.id)
         if (turn !== undefined) await turn
         host.redis.pins.begin(raw.session)
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
@@ -217,6 +218,9 @@ export class Executor {
         if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
+        // Pops take no turns, so faster consumers can take the element that the transaction expects again and again.
+        const isOvertaken = stop !== undefined && stopped!.conditions[stop.unmet]!.nextAt !== undefined
+        if (isOvertaken && ++overtaken === ATTEMPTS_MAX) return { applied, stopped, stop: contended }
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
         if (stop === undefined || isLocked || !plan.writes) continue
         release = await locks.acquire(stopped!.conditions[stop.unmet]!.name)
@@ -227,10 +231,12 @@ export class Executor {
     }
   }
 
-  /** Returns the key of the first simple write among the requests, such as INCR, for which writers may take turns. */
-  #firstWrittenKey(requests: readonly Request[]): string | undefined {
-    const write = requests.find(({ command, args }) => (command as PlannedCommand).mayShare?.(args))
-    return write && validNameOf(write.args[1]!, this.#connection.database)
+  /** Returns the keys of the simple writes among the first requests, such as INCR, for which writers may take turns. */
+  #writtenKeys(requests: readonly Request[]): string[] {
+    return requests.slice(0, SHARED_REQUESTS_MAX).flatMap(({ command, args }) => {
+      const isSimple = (command as PlannedCommand).mayShare?.(args) === true
+      return (isSimple ? validNameOf(args[1]!, this.#connection.database) : undefined) ?? []
+    })
   }
 
   /**

@@ -1,7 +1,8 @@
 /**
  * Lets the writers of one key take turns. A command such as INCR is applied only if its key has not changed since it
- * was planned, so a client or a shared pipeline that writes the key without a break would defeat every other writer for ever. Each
- * node sees all conflicts in the log, and holds back its writes until the losers have had their turns.
+ * was planned, so a client or a shared pipeline that writes the key without a break would defeat every other
+ * writer for ever. Each node sees all conflicts in the log, and holds back its writes until the losers have had their
+ * turns.
  *
  * The turns only make conflicts rare. The conditions in the pipelines keep the writes correct without them.
  */
@@ -47,9 +48,8 @@ export class KeyTurns {
     return (this.#lines.get(name)?.writers[0] ?? writer) !== writer
   }
 
-  /** Resolves when the key's current turn ends. Returns undefined if the writer need not wait for that. */
-  endOfTurn(name: string, writer: Writer): Promise<void> | undefined {
-    if (!this.mustWait(name, writer)) return undefined
+  /** Resolves when the key's current turn ends. The key must be contended. */
+  endOfTurn(name: string): Promise<void> {
     return new Promise((resolve) => void this.#lines.get(name)!.waiters.push(resolve))
   }
 

@@ -1,6 +1,8 @@
 /** Reads keys and messages from this node, for the commands of one plan. */
+
 import { MeshError } from '../../../../wire/errors.ts'
-import type { Operation, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import type { ListEnd, Operation, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type {
   Entry,
   EntryRange,
@@ -68,6 +70,13 @@ export class Reads {
    */
   describe(name: string): KeyDescription {
     return this.view.describeKey(name) ?? NO_KEY
+  }
+
+  /** Returns the element that a pop at this end would take, if that is known, and pins it as a read does. */
+  nextPopped(name: string, end: ListEnd): MessageHandle | undefined {
+    const next = this.view.nextPopped(name, end)
+    if (next !== undefined) this.#host.redis.pins.add(this.#session, { results: [[{ messages: [next] }]] })
+    return next
   }
 
   run(transactions: readonly RedisTransaction[]): PipelineResult {

@@ -86,11 +86,12 @@ export class SharedPipelines<Request> {
   }
 
   /**
-   * For a connection of this `node` that sends its own pipeline: resolves when the key's current turn ends, if that is
-   * the turn of another writer. It waits for only one turn, since it gets into the line only by losing a conflict.
+   * For a connection of this `node` that sends its own pipeline: if another writer has the turn for one of the keys,
+   * resolves when that turn ends. It waits for only one turn, since it gets into the line only by losing a conflict.
    */
-  endOfTurn(name: string, node: string): Promise<void> | undefined {
-    return this.#turns.endOfTurn(name, node)
+  endOfTurn(names: readonly string[], node: string): Promise<void> | undefined {
+    const name = names.find((each) => this.#turns.mustWait(each, node))
+    return name === undefined ? undefined : this.#turns.endOfTurn(name)
   }
 
   #schedule(group: Group<Request>): void {
