@@ -276,7 +276,7 @@ it('a group finds the unread records of a stored batch by their ids', async () =
   expect(numbersOf((await group.peek({ max: 5 })).map((each) => each.body))).toEqual(upTo(5))
 })
 
-it('batches in flight keep their order and reach the queue if a binding or a group comes between them', async () => {
+it('batches in flight keep their order and reach the queue if a binding comes between them', async () => {
   for (const isIdempotent of [false, true]) {
     const { kafka, sdk, topic } = await setUp()
     const { producerId, producerEpoch } = await kafka.call('InitProducerId', { transactionalId: null })

@@ -157,8 +157,14 @@ async function send(
   progress.items += batch.count + batch.headers - ITEMS_PER_SLICE
   progress.bytesLeft += INFLATED_BYTES_MAX - (stored?.decodedBytes ?? frame.length)
   const barrier = batches.barrierFor(key, stored !== undefined)
-  if (barrier !== undefined) await barrier
-  const waitMs = acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS
+  let waitMs = acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS
+  if (barrier !== undefined) {
+    const startMs = systemClock.now()
+    await barrier
+    waitMs -= Math.floor(systemClock.now() - startMs)
+    if (waitMs <= 0)
+      throw new KafkaError(Code.requestTimedOut, "the partition's earlier batches were not stored in time")
+  }
   const ack = stored === undefined ? raw.sendBatch(frame, waitMs) : batches.sendStored(key, frame, convert, waitMs)
   const answer = ack.then(({ offset, wallMs }) => {
     const logStartOffset = context.view.partition(stream.name, partition)?.offsets.first
