@@ -2,6 +2,7 @@
  * Finds the sealed messages that a stream group's `match` excludes, so that they do not count as its backlog. The state
  * machine cannot do that itself, since it does not know the topics of sealed messages.
  */
+import { MeshError } from '../../wire/errors.ts'
 import { isInSpans, matchesAny, type NodeCommand, type ScanPlan, spanAround } from '../machine/index.ts'
 import type { SegmentReader } from './segment-reader.ts'
 
@@ -20,7 +21,11 @@ export async function scanTopics(reader: Pick<SegmentReader, 'read'>, plan: Scan
   let next = first
   const mayContinue = (end: number) => next < Math.min(plan.end, end) && unmatched.length < SPANS_MAX
   for (let reads = 0; reads < READS_MAX && mayContinue(plan.end); reads++) {
-    const read = await reader.read(segment, next, READ_BYTES, Number.POSITIVE_INFINITY)
+    const read = await reader.read(segment, next, READ_BYTES, Number.POSITIVE_INFINITY).catch((error: unknown) => {
+      // If a later page is not available yet, report the progress so far.
+      if (next === first || !(error instanceof MeshError)) throw error
+    })
+    if (read === undefined) break
     if ('lostUntil' in read) next = Math.min(plan.end, read.lostUntil)
     for (const { offset, count, envelope, isMarker } of 'ranges' in read ? read.ranges : []) {
       const isUnmatched = !isMarker && !matchesAny(match, envelope.topic)
