@@ -1,12 +1,11 @@
 /** Steps that read and shorten partitions. */
 
-import { type FetchedRecord, openBatches, sealed } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { decompress } from '../../../node/record-batches/compression.ts'
+import { type FetchedRecord, openBatches } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import type { Side } from './side.ts'
 import { byPlace, byTopic, drawPlace, kind, placeOf, rarely, some } from './step.ts'
 
 const HEADER_BYTES = 61
-const Attribute = { codec: 7, transactional: 16, control: 32 } as const
+const Attribute = { transactional: 16, control: 32 } as const
 /** The brokers' clocks stay within this time before `baseMs`. */
 const CLOCK_MS = 3_600_000
 
@@ -73,10 +72,7 @@ function consume(bytes: Buffer, aborted: readonly { producerId: number; firstOff
     const batch = rest.subarray(0, 12 + rest.readInt32BE(8))
     rest = rest.subarray(batch.length)
     const [attributes, producer] = [batch.readInt16BE(21), Number(batch.readBigInt64BE(43))]
-    const codec = attributes & Attribute.codec
-    const plain = () =>
-      sealed(Buffer.concat([batch.subarray(0, HEADER_BYTES), decompress(codec, batch.subarray(HEADER_BYTES))]))
-    const opened = openBatches(codec === 0 ? batch : plain())
+    const opened = openBatches(batch)
     next = opened.next!
     const begun = ahead.filter(({ producerId, firstOffset }) => producerId === producer && firstOffset < next)
     if (attributes & Attribute.control) ahead = ahead.filter((each) => !begun.includes(each))
