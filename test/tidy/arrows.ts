@@ -202,7 +202,7 @@ export const areas: readonly Area[] = [
       [
         'node/record-batches/bytes.ts',
         'node/record-batches/compression.ts',
-        ...words('frames messages specification structures types').map(
+        ...words('bytes frames messages specification structures types').map(
           (name) => `node/adapters/kafka/codec/${name}.ts`,
         ),
       ].map((file) => [file, ['jepsen-lite/workloads/kafka/wire-client.ts']]),

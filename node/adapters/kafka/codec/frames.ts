@@ -1,5 +1,5 @@
 /** Splits the bytes of a connection into frames, each of which begins with its size. */
-import { DecodeError } from '../../../record-batches/bytes.ts'
+import { DecodeError } from './bytes.ts'
 
 const SIZE_BYTES = 4
 

@@ -1,5 +1,5 @@
 /** Decodes requests and encodes responses, with their headers. */
-import { ByteReader, ByteWriter } from '../../../record-batches/bytes.ts'
+import { ByteReader, ByteWriter } from './bytes.ts'
 import { apis } from './specification.ts'
 import { type Layout, StructureReader, StructureWriter } from './structures.ts'
 import type { Api, ApiName, Request, Response } from './types.ts'

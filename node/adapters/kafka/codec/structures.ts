@@ -1,5 +1,5 @@
 /** Reads and writes the fields of a request or response, as the specification lists them. */
-import { type ByteReader, type ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
+import { type ByteReader, type ByteWriter, DecodeError } from './bytes.ts'
 import { type Field, NO_UUID } from './types.ts'
 
 /**
