@@ -131,6 +131,7 @@ export const redisSections = {
       wasPopAMove: flag,
       frontPushes: integer,
       activeUntilMs: real,
+      hadGroup: flag,
       forgottenCount: integer,
       forgottenEnd: integer,
     },

@@ -124,6 +124,13 @@ describe('The TTL of a list or a stream', () => {
     expect(run(expire(100), expire(0))).toMatchObject([{ code: 'Precondition' }, { code: 'Precondition' }])
   })
 
+  it('is accepted for a stream whose only Redis group has been destroyed', () => {
+    const { client, run } = redisScene()
+    client.control({ type: 'declareStream', stream: name, retention: {} })
+    run({ type: 'createGroup', name, group: 'g', creates: false }, { type: 'deleteGroup', name, group: 'g' })
+    expect(run(expire(100))).toEqual([{ count: 1 }])
+  })
+
   it('is refused for a stream that gets dead letters', () => {
     const { run, configure } = redisScene()
     run(append)

@@ -8,6 +8,7 @@ import type { EntryRange, Failure, Result } from '../../../../wire/redis/results
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import type { Stream } from '../../state/state.ts'
 import { recordProgress } from '../counters.ts'
+import { keyStateOf } from '../rules/key-names.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/group.ts'
 import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { type ByteBudget, Entries } from './entries.ts'
@@ -76,6 +77,7 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
 export const xgroupDestroy = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
   groupsOf(stream).delete(group.name)
   groupTotalsOf(state).count(group, -1)
+  if (state.rules.expiresAllKeys) keyStateOf(stream).hadGroup = true
   context.markChanged(stream)
   return { count: 1 }
 })

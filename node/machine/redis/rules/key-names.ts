@@ -63,5 +63,6 @@ export function markSharedNames(state: State): void {
 export function isUsedAsKey(object: Queue | Stream): boolean {
   if (object instanceof Queue) return (object.pushedAt ?? existingKeyState(object)?.poppedAt) !== undefined
   const { defaults, partitions, redisGroups } = object
-  return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || redisGroups.size > 0
+  const hasUsedGroups = redisGroups.size > 0 || existingKeyState(object)?.hadGroup === true
+  return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || hasUsedGroups
 }

@@ -32,6 +32,8 @@ export class KeyState implements RedisKey {
    */
   frontPushes = 0
   activeUntilMs = 0
+  /** A Redis group of the stream has been destroyed. The stream still counts as one that Redis has used. */
+  hadGroup = false
   /**
    * The number (`count`) of Kafka transaction markers and aborted records below the offset `end`, as saved by an
    * earlier trim. The partition forgets their exact offsets, and this count lets a later trim by length cut exactly at
