@@ -163,11 +163,11 @@ export function appendMarker(
   producer: number,
   isCommitted: boolean,
 ): number {
-  const { streamTotals } = context.state
+  const { streamTotals, rules } = context.state
   const partition = stream.partitions[number]!
   const { compacted } = partition
   streamTotals.count(partition, -1)
-  if (context.state.rules.countsConfirmedMessages)
+  if (rules.countsConfirmedMessages)
     partition.transactions.recordGaps(producer, isCommitted, partition.next, streamTotals.gapSpans)
   const work = partition.transactions.end(producer, isCommitted)
   partition.forgetAborted(
@@ -175,6 +175,7 @@ export function appendMarker(
   )
   streamTotals.count(partition, 1)
   if (compacted === undefined) {
+    if (rules.countsConfirmedMessages) partition.rememberLastEntryId()
     appendRange(context, stream, number, MARKER, { timestampMs: 0 })
     return work
   }

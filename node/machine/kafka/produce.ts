@@ -93,6 +93,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const partition = stream.partitions[batch.partition]!
   const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }
   if (transaction !== undefined) {
+    if (state.rules.countsConfirmedMessages) partition.rememberLastEntryId()
     state.streamTotals.count(partition, -1)
     partition.transactions.add(producer!.id, stored.offset, stored.offset + count)
     state.streamTotals.count(partition, 1)

@@ -40,7 +40,10 @@ export class Partition {
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
-  /** `lastEntryId` as of the newest Kafka transaction marker. The tail may lose that entry before another one follows. */
+  /**
+   * `lastEntryId` as of the newest marker or batch of a Kafka transaction. A seal or a trim may take that entry out of
+   * the tail before another one follows.
+   */
   entryIdAtMarker = 0n
   /**
    * True once an XADD has passed `SHARED_ID_MAX`. The stream then refuses the messages of other protocols, since it may
@@ -256,19 +259,38 @@ export class Partition {
 
   /**
    * The Redis id of the newest message that readers can get, or could get before it was removed. Markers and the
-   * messages of open and aborted Kafka transactions have ids too, but do not count. The result may be too low if such
-   * an id is the highest, and the newest readable message has left the tail.
+   * messages of open and aborted Kafka transactions have ids too, but do not count. The result may be too low if that
+   * message was sealed while it waited behind an open transaction, and such an id followed it before the wait ended.
    */
   get lastEntryId(): bigint {
-    const { next, tail, entryIdAtMarker, maxDeletedId } = this
-    const rangeAt = (offset: number) => tail.range(tail.numberAt(offset))
-    const isHidden = (offset: number) => this.isAborted(offset) || (offset >= tail.first && isMarker(rangeAt(offset)))
-    if (next === 0 || (this.stable === next && !this.#transactions?.unconfirmedFrom(next - 1) && !isHidden(next - 1)))
-      return this.highestId
+    if (this.#endsWithEntry) return this.highestId
+    const { tail, entryIdAtMarker, maxDeletedId } = this
     const offset = this.readableEnd - 1
-    const isKnown = offset >= Math.max(this.#first, tail.first) && !isHidden(offset)
-    const ids = [isKnown ? idAt(rangeAt(offset), offset) : 0n, entryIdAtMarker, maxDeletedId]
+    const isKnown = offset >= Math.max(this.#first, tail.first) && !this.#isHidden(offset)
+    const ids = [isKnown ? idAt(tail.range(tail.numberAt(offset)), offset) : 0n, entryIdAtMarker, maxDeletedId]
     return ids.reduce((a, b) => (a > b ? a : b))
+  }
+
+  /**
+   * Call it before a Kafka transaction appends a batch or its marker, since `highestId` is then no longer the id of an
+   * entry. Call it only from machine version 6 on.
+   */
+  rememberLastEntryId(): void {
+    if (this.#endsWithEntry) this.entryIdAtMarker = this.highestId
+  }
+
+  /** False if a Kafka transaction is open, or if the last offset is that of a marker or an aborted message. */
+  get #endsWithEntry(): boolean {
+    const { next } = this
+    if (next === 0) return true
+    if (this.stable < next || this.#isHidden(next - 1)) return false
+    // The gap of a marker is recorded before the marker is appended, so it may lie at `next`.
+    return this.#transactions?.unconfirmedFrom(next - 1) === this.#transactions?.unconfirmedFrom(next)
+  }
+
+  #isHidden(offset: number): boolean {
+    const { tail } = this
+    return this.isAborted(offset) || (offset >= tail.first && isMarker(tail.range(tail.numberAt(offset))))
   }
 
   /** Sets `isOutOfIds` if the last id is too high. Call it only from machine version 6 on. */

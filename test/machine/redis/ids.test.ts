@@ -1,5 +1,6 @@
 /** The Redis ids of a stream that other protocols write too. */
 import { describe, expect, it } from 'vitest'
+import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
@@ -11,8 +12,8 @@ import { pipelineFrame, pipelineResultOf } from './client.ts'
 
 const name = 's'
 
-function stream(version?: number) {
-  const made = producerScene({}, undefined, version)
+function stream(version?: number, declaration = {}) {
+  const made = producerScene(declaration, undefined, version)
   const { world, client } = made
   const run = (operation: Operation) => {
     const frame = pipelineFrame(client, [{ operations: [operation] }])
@@ -56,6 +57,44 @@ describe('The last generated id', () => {
     const last = ids().at(-1)!
     run(type === 'trim' ? { type, name, length: 0 } : { type, name, ids: [idText(last)] })
     expect(info().lastId).toBe(last)
+  })
+
+  it.for([
+    ['open', undefined],
+    ['aborted', false],
+  ] as const)('stays when a trim removes that entry in front of an %s transaction', ([, commit]) => {
+    const { send, transactional, run, info, ids } = stream()
+    send(2)
+    const last = ids().at(-1)
+    const producer = transactional()
+    producer.send(2)
+    expect(run({ type: 'trim', name, length: 0 })).toEqual({ count: 2 })
+    if (commit !== undefined) producer.end(commit)
+    expect(info().lastId).toBe(last)
+  })
+
+  it('stays when the retention removes that entry for the records of a transaction', () => {
+    const { send, transactional, info, ids } = stream(undefined, { retention: { count: 2 } })
+    send(1)
+    const [last] = ids()
+    transactional().send(2)
+    expect([ids(), info().lastId]).toEqual([[], last])
+  })
+
+  it.for([
+    ['a commit', true, 5n],
+    ['an abort', false, 0n],
+  ] as const)('stays when a trim follows %s of records that were sealed already', ([, commit, added]) => {
+    const { world, declare, transactional, xadd, run, info } = stream()
+    declare('s', { segmentBytes: limits.segmentBytesMin })
+    const id = ID_MAX / 2n
+    xadd(id)
+    const producer = transactional()
+    producer.send(5, { size: limits.segmentBytesMin })
+    expect(world.machine.inspect((state) => state.streams.get(name)!.partitions[0]!.tail.ranges)).toBe(0)
+    producer.end(commit)
+    run({ type: 'trim', name, length: 0 })
+    expect(info()).toMatchObject({ length: 0, lastId: id + added })
   })
 })
 
