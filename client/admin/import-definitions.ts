@@ -60,10 +60,9 @@ export async function importDefinitions(
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
   const send = async ({ about, command }: Part) => {
-    // The client records its own binding before it sends the command. Messages may arrive through the binding before
-    // the command's outcome does, and must already be dispatched to the subscriptions.
-    if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
-    await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal).catch((cause: unknown) => {
+    const run = () => session.publisher.command(command, settings.publishTimeoutMs, undefined, signal)
+    const running = command.type === 'bind' ? session.ownBindings.add(command.queue, command.pattern, run) : run()
+    await running.catch((cause: unknown) => {
       if (!(cause instanceof MeshError)) throw cause
       const message = `${about}: ${cause.message}. Other parts may be imported; import the definitions again`
       throw new MeshError(cause.code, message, { outcome: 'unknown', cause })

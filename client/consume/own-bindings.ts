@@ -3,21 +3,37 @@
  * and subscribes with one of them expects the messages of all these bindings, so they are dispatched to its
  * subscriptions too.
  */
+import { MeshError } from '../../wire/errors.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 
 export class OwnBindings {
-  readonly #byQueue = new Map<string, Set<string>>()
+  /** For each queue and pattern, the number of bind commands that were applied or may have been. */
+  readonly #byQueue = new Map<string, Map<string, { commands: number }>>()
   readonly #onChange: (queue: string) => void
 
   constructor(onChange: (queue: string) => void) {
     this.#onChange = onChange
   }
 
-  add(queue: string, pattern: string): void {
-    const patterns = this.#byQueue.get(queue)
-    if (patterns === undefined) this.#byQueue.set(queue, new Set([pattern]))
-    else patterns.add(pattern)
+  /**
+   * Records the binding, and then sends its command. Messages may arrive through the binding before the command's
+   * outcome does, and must already be dispatched to the subscriptions. The binding is removed again if every command
+   * for it was rejected.
+   */
+  async add(queue: string, pattern: string, send: () => Promise<unknown>): Promise<void> {
+    const patterns = this.#byQueue.get(queue) ?? new Map<string, { commands: number }>()
+    const binding = patterns.get(pattern) ?? { commands: 0 }
+    binding.commands++
+    this.#byQueue.set(queue, patterns.set(pattern, binding))
     this.#onChange(queue)
+    try {
+      await send()
+    } catch (error) {
+      if (error instanceof MeshError && error.outcome === 'not-applied') binding.commands--
+      // The queue may have been deleted and bound anew meanwhile.
+      if (binding.commands === 0 && this.#byQueue.get(queue)?.get(pattern) === binding) this.remove(queue, pattern)
+      throw error
+    }
   }
 
   remove(queue: string, pattern: string): void {
@@ -34,7 +50,7 @@ export class OwnBindings {
 
   /** Returns a binding that matches the topic, if there is one. */
   matching(queue: string, topic: string): string | undefined {
-    for (const pattern of this.#byQueue.get(queue) ?? []) if (topicMatches(pattern, topic)) return pattern
+    for (const pattern of this.#byQueue.get(queue)?.keys() ?? []) if (topicMatches(pattern, topic)) return pattern
     return undefined
   }
 }

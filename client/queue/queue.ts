@@ -462,10 +462,8 @@ export class Queue<T = Body, Given = T> {
   async #bind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
     checkPattern(pattern)
     if (signal?.aborted) throw aborted(signal, 'not-applied')
-    // The client records its own binding before it sends the command. Messages may arrive through the binding before
-    // the command's outcome does, and must already be dispatched to the subscriptions.
-    this.#session.ownBindings.add(this.name, pattern)
-    await this.#command({ type: 'bind', queue: this.name, pattern }, signal)
+    const send = () => this.#command({ type: 'bind', queue: this.name, pattern }, signal)
+    await this.#session.ownBindings.add(this.name, pattern, send)
   }
 
   async #unbind(pattern: string, signal: AbortSignal | undefined): Promise<void> {

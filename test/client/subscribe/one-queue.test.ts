@@ -208,6 +208,31 @@ describe('a message that matches no subscription of the client', () => {
     expect(warnings).toEqual([expect.stringContaining(`client.queue('shop').unbind('shop.*')`)])
   })
 
+  it.for([
+    [['Forbidden'], false],
+    [['Forbidden', 'Forbidden'], false],
+    [['Aborted'], true],
+    [[undefined, 'Forbidden'], true],
+    [['Forbidden', undefined], true],
+  ] as const)('after binds that ended with %j, goes to the client’s subscription: %s', async ([codes, isAdopted]) => {
+    const scene = await sharing([['shop.created']])
+    const [{ consumer, held }] = scene.subscribed as [(typeof scene.subscribed)[0]]
+    scene.node.auto.control = false
+    const controller = new AbortController()
+    const binds = codes.map(() => watched(scene.client.queue('shop').bind('shop.*', { signal: controller.signal })))
+    await scene.clock.settle()
+    for (const [i, { sequence }] of scene.node.controls.slice(-codes.length).entries()) {
+      const code = codes[i]
+      if (code === 'Aborted') controller.abort()
+      else scene.node.socket.outcome({ sequence, ...(code && { code, message: 'said the node' }) })
+    }
+    await scene.clock.settle()
+    expect(binds).toMatchObject(codes.map((code) => ({ isSettled: true, error: code && { code } })))
+    deliver(scene, consumer, 1, 'shop.cancelled')
+    await scene.clock.settle()
+    expect(held.bodies).toEqual(isAdopted ? ['shop.cancelled 1'] : [])
+  })
+
   it('waits for a subscription that is made right after the first one, as at the start of a service', async () => {
     const scene = await sharing([['shop.created']])
     deliver(scene, scene.subscribed[0]!.consumer, 1, 'shop.cancelled')
