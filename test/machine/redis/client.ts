@@ -4,6 +4,7 @@ import { encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import {
+  type Condition,
   type IdRange,
   type ListEnd,
   type Operation,
@@ -91,7 +92,21 @@ export class RandomRedisClient {
 
   transaction(): RedisTransaction {
     const operations = Array.from({ length: this.#random.oneOf(1, 1, 2, 6) }, () => this.#operation())
-    return { operations, isStrict: this.#random.chance(0.1) }
+    const conditions = this.#random.chance(0.3) ? this.#nextElementConditions() : []
+    return { operations, conditions, isStrict: this.#random.chance(0.1) }
+  }
+
+  /** The condition names the element at the same end, the one at the other end, or one that an earlier peek listed. */
+  #nextElementConditions(): Condition[] {
+    const random = this.#random
+    const name = random.pick(this.#names.lists)
+    const nextAt = random.oneOf<ListEnd>('left', 'right')
+    const listed = this.handles.get(name) ?? []
+    const element =
+      listed.length > 0 && random.chance(0.2)
+        ? random.pick(listed)
+        : this.#machine.redis.nextPopped(name, random.oneOf(nextAt, 'left', 'right'))
+    return element === undefined ? [] : [{ name, messages: [element], nextAt }]
   }
 
   #operation(): Operation {

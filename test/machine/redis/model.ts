@@ -42,6 +42,11 @@ export class RedisModel {
     for (const [name, key] of this.keys) if ((key.untilMs ?? Infinity) <= nowMs) this.keys.delete(name)
   }
 
+  nextAt(name: string, end: ListEnd): string | undefined {
+    const key = this.keys.get(name)
+    return key?.kind === 'list' ? key.messages.at(end === 'left' ? 0 : -1) : undefined
+  }
+
   apply(operation: Operation, messages: string[]): Expected {
     const expected = this.#apply(operation, messages)
     for (const [name, key] of this.keys) if (key.kind === 'list' && key.messages.length === 0) this.keys.delete(name)

@@ -67,8 +67,17 @@ it('Operations give the results of the model, through checkpoints, seals and com
       const frame = pipelineFrame(sender, [transaction], 600)
       sender.sequence += frame.topics.length
       const effects = world.apply(frame)
-      const [results] = pipelineResultOf(effects)!.results
+      const { results: applied, stop } = pipelineResultOf(effects)!
+      const [results] = applied
       model.begin(world.timeMs, world.timeMs + WALL_AHEAD_MS)
+      const [condition] = transaction.conditions!
+      if (condition !== undefined) {
+        const [element, end] = [condition.messages![0]!, condition.nextAt!]
+        const holds = model.nextAt(condition.name, end) === textsOf(element)[0] && !moves.isStale(element)
+        expectEqual([condition, stop !== undefined && 'unmet' in stop], [condition, !holds])
+        seen.add(holds ? 'nextAt holds' : 'nextAt fails')
+        if (!holds) continue
+      }
       if (results === undefined) {
         const mayStop = (each: Operation) =>
           each.type === 'range'
@@ -103,7 +112,8 @@ it('Operations give the results of the model, through checkpoints, seals and com
   fc.assert(property, { numRuns: Math.max(8, runs(60)), endOnFailure: true })
   const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
   const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
-  expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, 'remove', 'erase', 'trim', 'expire']))
+  const others = ['remove', 'erase', 'trim', 'expire', 'nextAt holds', 'nextAt fails']
+  expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, ...others]))
 })
 
 /** Tells which handles are stale. A handle no longer names a message that has moved since, even within its list. */
@@ -118,14 +128,17 @@ class Moves {
       for (const text of result.logRanges.flatMap(textsOf)) this.#lastMove.set(text, ++this.#count)
   }
 
+  /** A handle that no peek has listed is current, unless `listedAfter` says otherwise. */
+  isStale(handle: Omit<LogRange, 'count'>, listedAfter = this.#count): boolean {
+    return (this.#lastMove.get(textsOf(handle)[0]!) ?? 0) > (this.#listedAfter.get(handle) ?? listedAfter)
+  }
+
   /** Gives a removal the handles of the messages that the entry `index` has pushed, and drops its stale handles. */
   withValidHandles(operation: Operation, index: number): Operation {
     if (operation.type !== 'remove') return operation
     const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
     const messages = [...operation.messages, ...pushed].filter(
-      (handle) =>
-        operation.search !== undefined ||
-        (this.#lastMove.get(`${handle.index} ${handle.position}`) ?? 0) <= (this.#listedAfter.get(handle) ?? 0),
+      (handle) => operation.search !== undefined || !this.isStale(handle, 0),
     )
     return { ...operation, messages }
   }
