@@ -5,9 +5,10 @@
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { describe, type ReadScope } from '../commands/keys.ts'
-import { isReady, nextPopped } from '../commands/lists.ts'
+import { isReady } from '../commands/lists.ts'
 import { needsOf } from './needs.ts'
 import { denyTransaction } from './permissions.ts'
+import { nextPopped } from './taken-elements.ts'
 
 /**
  * Returns the reason why the transaction cannot be applied: a denied permission, an unmet condition, or missing ids of

@@ -4,16 +4,17 @@
  * assumed to follow by priority and age, although their keys take turns.
  */
 import { limits } from '../../../../wire/limits.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
-import { levelOf } from '../../backlog/backlog.ts'
+import { handleOf, levelOf } from '../../backlog/backlog.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
 import { isPossiblePoison, roundedSize } from '../../backlog/message-metadata.ts'
 import { enqueuedAt, type MessageRange, numberOf, partOf } from '../../backlog/order-key.ts'
 import { locate } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { withEstimatedSize } from '../../state/size-estimate.ts'
-import type { Queue } from '../../state/state.ts'
-import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
+import type { Queue, State } from '../../state/state.ts'
+import { kindOf, listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
 import { messagesOf, pushedOf, searchOf } from './validate.ts'
 
@@ -61,6 +62,14 @@ export function takenElements({ state, frame, message }: WriteScope, operations:
     }
   }
   return taken
+}
+
+/** Returns the element that a pop at this end would take. Undefined if the list is empty, or is not a plain list. */
+export function nextPopped(state: State, name: string, end: ListEnd): MessageHandle | undefined {
+  const queue = kindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
+  if (queue === undefined || listLength(queue) === 0 || !queue.backlog.isPlainList) return undefined
+  const [next] = queue.pushedAt === end ? fromBack(queue) : fromFront(queue)
+  return next && handleOf(next)
 }
 
 /** A list as the transaction changes it. The stored elements are read only as far as they are taken. */
@@ -131,7 +140,7 @@ class PredictedList {
 /** Iterates over single messages in the order of pops at the front. A message may come more than once. */
 function* fromFront(queue: Queue): Generator<MessageRange, void> {
   const next = queue.backlog.firstPossiblePoison ?? queue.backlog.next
-  if (next !== undefined) yield next
+  if (next !== undefined) yield partOf(next, 0, 1)
   const rank = ({ metadata }: MessageRange) => (isPossiblePoison(metadata) ? limits.priorityMax + 1 : levelOf(metadata))
   for (let most = 4; most < 4 * listLength(queue); most *= 4) {
     // The ranges have the first `most` messages of each priority, and the oldest `most` with keys. Further messages

@@ -253,14 +253,6 @@ export function lrange({ state }: ReadScope, operation: Operation<'peek'>): Resu
   return { messages: isReversed ? messages.reverse() : messages }
 }
 
-/** Returns the element that a pop at this end would take. Undefined if the list is empty, or is not a plain list. */
-export function nextPopped(state: State, name: string, end: ListEnd): MessageHandle | undefined {
-  const queue = kindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
-  if (queue === undefined || listLength(queue) === 0 || !queue.backlog.isPlainList) return undefined
-  const [range] = queue.pushedAt === end ? queue.backlog.fromBack() : [queue.backlog.next]
-  return range && handleOf(partOf(range, queue.pushedAt === end ? range.count - 1 : 0, 1))
-}
-
 export function isReady(queue: Queue | undefined, handle: MessageHandle): boolean {
   const is = queue && locate(queue, handle)?.is
   return is === 'ready' || is === 'possiblePoison'
