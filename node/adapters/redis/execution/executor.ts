@@ -88,8 +88,9 @@ export class Executor {
 
   /** Runs one or more of the requests, beginning with the first, and replies to them. Returns their number. */
   async pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
-    const replies = await this.#share(raw, requests)
-    if (replies === undefined) return await this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
+    const written = this.#writtenKeys(requests)
+    const replies = await this.#share(raw, requests, written)
+    if (replies === undefined) return await this.#pipeline(raw, requests, written).finally(() => this.#unpin(raw))
     for (const reply of replies) this.#output.send(reply)
     const writable = this.#output.untilWritable()
     if (writable !== undefined) await writable
@@ -111,30 +112,33 @@ export class Executor {
     this.#connection.services.host.redis.pins.end(session)
   }
 
-  /** Runs the requests in a shared pipeline, if they may share one. Otherwise the result is undefined. */
-  #share(raw: RawClient, requests: readonly Request[]): Promise<readonly Reply[] | undefined> | undefined {
+  /**
+   * Runs the requests in a shared pipeline, if they may share one. Otherwise the result is undefined. Each of them must
+   * have its key in `names`, the result of `#writtenKeys`.
+   */
+  #share(
+    raw: RawClient,
+    requests: readonly Request[],
+    names: readonly string[],
+  ): Promise<readonly Reply[] | undefined> | undefined {
     const { services, login, database } = this.#connection
     const { session } = raw
-    if (services.connections.size === 1 || requests.length > SHARED_REQUESTS_MAX) return undefined
+    if (services.connections.size === 1 || names.length < requests.length) return undefined
     // Before machine version 6, writers of one key cannot take turns, and a loser would hold up the others for ever.
     if (services.host.publicFacts.version < SHARING_VERSION) return undefined
-    const names: string[] = []
-    let bytesLeft = SHARED_BYTES_MAX
-    for (const { command, args, bytes } of requests) {
-      bytesLeft -= bytes
-      const name = bytesLeft >= 0 && (command as PlannedCommand).mayShare?.(args) && validNameOf(args[1]!, database)
-      // A forbidden command goes through its own session, so that the audit log names its client.
-      if (!name || !services.host.may(session, 'queues', name)) return undefined
-      names.push(name)
-    }
+    let bytes = 0
+    for (const request of requests) bytes += request.bytes
+    if (bytes > SHARED_BYTES_MAX) return undefined
+    // A forbidden command goes through its own session, so that the audit log names its client.
+    for (const name of names) if (!services.host.may(session, 'queues', name)) return undefined
     const carry = (all: readonly Request[]) => this.#carry(raw, all)
     return services.sharedPipelines.run(`${database} ${login.credentialsId}`, { session, requests, names, carry })
   }
 
   /** Makes one attempt to apply the requests of several connections, through the session of this one. */
   async #carry(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
-    const plan = new Planner(this.#connection, new Reads(this.#connection.services.host, raw.session), requests, false)
-    plan.isShared = true
+    const reads = new Reads(this.#connection.services.host, raw.session)
+    const plan = new Planner(this.#connection, reads, requests, 'shared')
     try {
       const { applied, stopped, stop } = await this.#attempt(raw, plan, undefined)
       const replies: Reply[] = []
@@ -157,8 +161,8 @@ export class Executor {
     }
   }
 
-  async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
-    const { applied, stopped, stop } = await this.#apply(raw, requests)
+  async #pipeline(raw: RawClient, requests: readonly Request[], written: readonly string[]): Promise<number> {
+    const { applied, stopped, stop } = await this.#apply(raw, requests, written)
     let count = 0
     for (const step of applied) {
       const reply = await this.#replyOf(step.answers[0]!)
@@ -176,7 +180,7 @@ export class Executor {
   }
 
   async #transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
-    const { applied, stop } = await this.#apply(raw, requests, watched)
+    const { applied, stop } = await this.#apply(raw, requests, this.#writtenKeys(requests), watched)
     if (stop instanceof ErrorReply) {
       return this.#output.send(new ErrorReply(`EXECABORT Transaction discarded because of: ${stop.text}`))
     }
@@ -189,9 +193,13 @@ export class Executor {
   }
 
   /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
-  async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
+  async #apply(
+    raw: RawClient,
+    all: readonly Request[],
+    written: readonly string[],
+    watched?: readonly Condition[],
+  ): Promise<Outcome> {
     const { host, locks, sharedPipelines } = this.#connection.services
-    const written = this.#writtenKeys(all)
     const reads = new Reads(host, raw.session)
     let [requests, release] = [all, () => {}]
     try {
@@ -199,7 +207,7 @@ export class Executor {
         const turn = sharedPipelines.endOfTurn(written, host.config.id)
         if (turn !== undefined) await turn
         host.redis.pins.begin(raw.session)
-        const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
+        const plan = new Planner(this.#connection, reads, requests, watched === undefined ? 'pipeline' : 'transaction')
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
           const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
           if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
@@ -233,10 +241,13 @@ export class Executor {
 
   /** Returns the keys of the simple writes among the first requests, such as INCR, for which writers may take turns. */
   #writtenKeys(requests: readonly Request[]): string[] {
-    return requests.slice(0, SHARED_REQUESTS_MAX).flatMap(({ command, args }) => {
-      const isSimple = (command as PlannedCommand).mayShare?.(args) === true
-      return (isSimple ? validNameOf(args[1]!, this.#connection.database) : undefined) ?? []
-    })
+    const names: string[] = []
+    for (let i = 0; i < Math.min(requests.length, SHARED_REQUESTS_MAX); i++) {
+      const { command, args } = requests[i]!
+      const name = (command as PlannedCommand).mayShare?.(args) && validNameOf(args[1]!, this.#connection.database)
+      if (name) names.push(name)
+    }
+    return names
   }
 
   /**
@@ -372,7 +383,7 @@ export class Executor {
         signal.throwIfAborted()
         if (isOver) return NO_ARRAY
         const again = { ...request, args: blocked.args, waitedMs: systemClock.now() - startMs }
-        const { applied, stop } = await this.#apply(raw, [again])
+        const { applied, stop } = await this.#apply(raw, [again], [])
         const reply = applied.length === 0 ? (stop as ErrorReply) : await this.#replyOf(applied[0]!.answers[0]!)
         if (!(reply instanceof Blocked)) return reply
         blocked = reply

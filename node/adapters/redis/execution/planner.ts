@@ -75,11 +75,14 @@ const tooManyValueBytes = error(
   `a transaction may write ${limits.messageBytesMax} bytes, and each change of a hash writes all of its fields`,
 )
 
+/** A plan is for the pipeline of one connection, for a pipeline that several share, or for the commands of an EXEC. */
+type PlanKind = 'pipeline' | 'shared' | 'transaction'
+
 export class Planner implements Plan {
   readonly steps: Step[] = []
   readonly reads: Reads
   readonly isTransaction: boolean
-  isShared = false
+  readonly isShared: boolean
   readonly connection: Connection
   readonly #requests: readonly Request[]
   /** The index of the next request to plan. */
@@ -100,11 +103,12 @@ export class Planner implements Plan {
    */
   readonly #paged = new Set<string>()
 
-  constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
+  constructor(connection: Connection, reads: Reads, requests: readonly Request[], kind: PlanKind) {
     this.connection = connection
     this.reads = reads
     this.#requests = requests
-    this.isTransaction = isTransaction
+    this.isTransaction = kind === 'transaction'
+    this.isShared = kind === 'shared'
   }
 
   /** Plans as many of the requests as fit into one frame of the usual size. The plan ends after a blocking command. */
