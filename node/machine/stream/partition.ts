@@ -133,6 +133,11 @@ export class Partition {
     return Math.max(0, this.countFrom(offset) - forgotten)
   }
 
+  /** The number of messages that can be read now. Unlike `lengthFrom`, it omits those behind an open transaction. */
+  get readableLength(): number {
+    return Math.max(0, this.lengthFrom(this.#first) - this.lengthFrom(this.stable))
+  }
+
   /** Counts the confirmed messages that were ever stored below `offset`, including those that retention has removed. */
   storedBelow(offset: number): number {
     const transactions = this.#transactions

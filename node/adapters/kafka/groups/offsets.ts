@@ -109,7 +109,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       const name = permittedGroup(context, request.groupId)
       await context.catchUp()
       const found = await findAll(context, request.topics)
-      const group = await currentGroup(context, request.groupId)
+      // The group would look missing to a user who has lost the permission during these waits.
+      const group = context.view.consumerGroup(permittedGroup(context, request.groupId))
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')
         throw new KafkaError(Code.groupIdNotFound, 'there is no such group')

@@ -123,8 +123,7 @@ function undeletedFrom({ first, next, deleted }: Partition, offset: number): num
 
 /** The result of XLEN: the number of entries that an XRANGE over the whole stream would return. */
 export function streamLength(state: State, partition: Partition): number {
-  const waiting = state.rules.countsConfirmedMessages ? partition.lengthFrom(partition.stable) : 0
-  return Math.max(0, lengthFrom(state, partition, partition.first) - waiting)
+  return state.rules.countsConfirmedMessages ? partition.readableLength : undeletedFrom(partition, partition.first)
 }
 
 export function streamVersion(stream: Stream): string {
