@@ -199,7 +199,7 @@ export interface PipelineResult {
   readonly stop?: Stop | undefined
   /**
    * Since machine version 6: the keys whose conditions have held, and the key whose condition has stopped the pipeline
-   * because another writer has changed the key. Every node learns from them whose turn it is to write a key.
+   * because another writer has changed the key. Every node derives the wait queue of a key's writers from them.
    */
   readonly checkedKeys?: readonly string[] | undefined
   readonly conflict?: string | undefined

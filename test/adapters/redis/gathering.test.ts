@@ -1,6 +1,6 @@
 /** Which requests go into a shared pipeline, and when. The tests play the connections and the log. */
 import { expect, it } from 'vitest'
-import { KeyTurns } from '../../../node/adapters/redis/execution/key-turns.ts'
+import { KeyWaitQueues } from '../../../node/adapters/redis/execution/key-wait-queues.ts'
 import { type SharedOutcome, SharedPipelines } from '../../../node/adapters/redis/execution/shared-pipelines.ts'
 import type { RedisServices } from '../../../node/adapters/shared/redis.ts'
 import { ManualClock } from '../../client/support/manual-clock.ts'
@@ -15,7 +15,7 @@ function scene() {
   const turn = () => clock.settle()
   const run = (names: string[], group = 'a') => {
     const session = ++sessions
-    const carry = (requests: readonly string[]) =>
+    const send = (requests: readonly string[]) =>
       new Promise<SharedOutcome>((resolve) => {
         const end = (outcome: SharedOutcome = { replies: requests }) => {
           resolve(outcome)
@@ -23,12 +23,12 @@ function scene() {
         }
         sent.push({ session, requests, end })
       })
-    return pipelines.run(group, { session, requests: names, names, carry }).catch(String)
+    return pipelines.run(group, { session, requests: names, names, send }).catch(String)
   }
   return { run, turn, sent, ended, observe: observer, requests: () => sent.map(({ requests }) => requests.join('')) }
 }
 
-it('Groups do not mix, and the first member carries the pipeline', async () => {
+it('Groups do not mix, and the first member sends the pipeline', async () => {
   const { run, turn, sent } = scene()
   void [run(['x']), run(['y'], 'b'), run(['z'])]
   await turn()
@@ -100,7 +100,7 @@ it('A key that has had a conflict comes last, so that the other keys are written
   expect(requests()).toEqual(['xy', 'yx'])
 })
 
-it('A key waits while a writer at another node has its turn', async () => {
+it('A key waits while a writer at another node is at the head of its wait queue', async () => {
   const { run, turn, observe, requests } = scene()
   void [run(['x']), run(['y'])]
   observe({ session: 9, node: 'n2' }, { results: [], conflict: 'x' })
@@ -110,13 +110,13 @@ it('A key waits while a writer at another node has its turn', async () => {
   expect(requests()).toEqual(['y', 'x'])
 })
 
-it('Turns follow the order of the conflicts, and end if their writer does not return', async () => {
+it('A wait queue has the order of the conflicts, and drops a head that does not return', async () => {
   const clock = new ManualClock()
-  const turns = new KeyTurns(clock, () => {})
-  const allowed = () => ['n1', 'n2', 'n3'].filter((writer) => !turns.mustWait('x', writer))
-  for (const writer of ['n2', 'n3', 'n2']) turns.observe(writer, { conflict: 'x' })
+  const queues = new KeyWaitQueues(clock, () => {})
+  const allowed = () => ['n1', 'n2', 'n3'].filter((writer) => !queues.mustWait('x', writer))
+  for (const writer of ['n2', 'n3', 'n2']) queues.observe(writer, { conflict: 'x' })
   expect(allowed()).toEqual(['n2'])
-  turns.observe('n2', { checkedKeys: ['x'] })
+  queues.observe('n2', { checkedKeys: ['x'] })
   expect(allowed()).toEqual(['n3'])
   await clock.advance(20)
   expect(allowed()).toEqual(['n1', 'n2', 'n3'])

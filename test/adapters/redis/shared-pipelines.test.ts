@@ -144,7 +144,7 @@ it('Each connection has its own database and its own permissions', async () => {
   expect(await Promise.all(calls.map(outcomeOf))).toEqual([1, 'NOPERM', 'NOPERM', '1-1', 5, 7, 1])
 })
 
-it('A shared write breaks the WATCH of another connection, also of its carrier', async () => {
+it('A shared write breaks the WATCH of another connection, also of its sender', async () => {
   const [[watcher, other], key] = [await clients(2), newKey()]
   await watcher!.watch(key)
   await Promise.all([watcher!.set(newKey(), 'v'), other!.incr(key)])
@@ -165,14 +165,14 @@ it('A connection that is blocked, or does not read its replies, holds up no othe
   expect(repliesOf(await waiting)).toEqual([1, [`${key}.list`, 'a']])
 })
 
-it('The others get their replies if the carrier disconnects in the middle', async () => {
-  const [all, key, carrier] = [await clients(4), newKey(), await socketAt(mesh())]
-  await carrier.exchange(encodeRequest('AUTH', token))
+it('The others get their replies if the sender disconnects in the middle', async () => {
+  const [all, key, sender] = [await clients(4), newKey(), await socketAt(mesh())]
+  await sender.exchange(encodeRequest('AUTH', token))
   const pipelines = watchPipelines(async () => {
-    carrier.socket.resetAndDestroy()
+    sender.socket.resetAndDestroy()
     await all[3]!.exists(key)
   })
-  carrier.socket.write(encodeRequest('INCR', key))
+  sender.socket.write(encodeRequest('INCR', key))
   const replies = await Promise.all(all.slice(0, 3).map((redis) => redis.incr(key)))
   expect([new Set(replies).size, await all[3]!.get(key)]).toEqual([3, '4'])
   expect(pipelines.length).toBeLessThan(3)

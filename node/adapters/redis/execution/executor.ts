@@ -124,19 +124,19 @@ export class Executor {
     const { services, login, database } = this.#connection
     const { session } = raw
     if (services.connections.size === 1 || names.length < requests.length) return undefined
-    // Before machine version 6, writers of one key cannot take turns, and a loser would hold up the others for ever.
+    // Before machine version 6, keys have no wait queues, so the loser of a conflict would block the others for ever.
     if (services.host.publicFacts.version < SHARING_VERSION) return undefined
     let bytes = 0
     for (const request of requests) bytes += request.bytes
     if (bytes > SHARED_BYTES_MAX) return undefined
     // A forbidden command goes through its own session, so that the audit log names its client.
     for (const name of names) if (!services.host.may(session, 'queues', name)) return undefined
-    const carry = (all: readonly Request[]) => this.#carry(raw, all)
-    return services.sharedPipelines.run(`${database} ${login.credentialsId}`, { session, requests, names, carry })
+    const send = (all: readonly Request[]) => this.#sendShared(raw, all)
+    return services.sharedPipelines.run(`${database} ${login.credentialsId}`, { session, requests, names, send })
   }
 
   /** Makes one attempt to apply the requests of several connections, through the session of this one. */
-  async #carry(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
+  async #sendShared(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
     const reads = new Reads(this.#connection.services.host, raw.session)
     const plan = new Planner(this.#connection, reads, requests, 'shared')
     try {
@@ -204,8 +204,8 @@ export class Executor {
     let [requests, release] = [all, () => {}]
     try {
       for (let isLocked = false, overtaken = 0; ; ) {
-        const turn = sharedPipelines.endOfTurn(written, host.config.id)
-        if (turn !== undefined) await turn
+        const waiting = sharedPipelines.untilHeadLeaves(written, host.config.id)
+        if (waiting !== undefined) await waiting
         host.redis.pins.begin(raw.session)
         const plan = new Planner(this.#connection, reads, requests, watched === undefined ? 'pipeline' : 'transaction')
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
@@ -226,7 +226,7 @@ export class Executor {
         if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
-        // Pops take no turns, so faster consumers can take the element that the transaction expects again and again.
+        // Pops join no wait queue, so faster consumers can take the expected element again and again.
         const isOvertaken = stop !== undefined && stopped!.conditions[stop.unmet]!.nextAt !== undefined
         if (isOvertaken && ++overtaken === ATTEMPTS_MAX) return { applied, stopped, stop: contended }
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
@@ -239,7 +239,7 @@ export class Executor {
     }
   }
 
-  /** Returns the keys of the simple writes among the first requests, such as INCR, for which writers may take turns. */
+  /** Returns the keys of the simple writes among the first requests, such as INCR, which may have wait queues. */
   #writtenKeys(requests: readonly Request[]): string[] {
     const names: string[] = []
     for (let i = 0; i < Math.min(requests.length, SHARED_REQUESTS_MAX); i++) {

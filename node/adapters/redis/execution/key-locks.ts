@@ -3,7 +3,7 @@
  * collide again.
  */
 export class KeyLocks {
-  /** For each name, a promise that resolves when the last connection in line has released the lock. */
+  /** For each name, a promise that resolves when the last waiting connection has released the lock. */
   readonly #last = new Map<string, Promise<void>>()
 
   /** Waits for the lock on a key, in order of arrival. Resolves with the function that releases it. */

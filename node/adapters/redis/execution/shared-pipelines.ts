@@ -3,12 +3,12 @@
  * a command such as INCR is planned on the predicted result of the one before it, instead of conflicting with it.
  *
  * Only connections with the same credentials and the same database share a pipeline. It is sent through the session of
- * its first connection, the *carrier*.
+ * its first connection, the *sender*.
  */
 import type { Clock } from '../../shared/adapter.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { Reply } from '../codec/replies.ts'
-import { KeyTurns } from './key-turns.ts'
+import { KeyWaitQueues } from './key-wait-queues.ts'
 
 /** The most requests of one shared pipeline. */
 const REQUESTS_MAX = 512
@@ -36,7 +36,7 @@ export interface Member<Request> {
   /** The keys that the requests write. */
   readonly names: readonly string[]
   /** Sends the requests of all members through this member's session. Never rejects. */
-  carry(requests: readonly Request[]): Promise<SharedOutcome>
+  send(requests: readonly Request[]): Promise<SharedOutcome>
 }
 
 interface Waiting<Request> {
@@ -57,21 +57,21 @@ interface Group<Request> {
 
 export class SharedPipelines<Request> {
   readonly #groups = new Map<string, Group<Request>>()
-  /** The groups that have a pipeline in flight, by the session that carries it. */
-  readonly #carriers = new Map<number, Group<Request>>()
+  /** The groups that have a pipeline in flight, by the session that sends it. */
+  readonly #senders = new Map<number, Group<Request>>()
   /** The groups that may be able to send at the end of this event-loop turn. */
   readonly #due = new Set<Group<Request>>()
-  readonly #turns: KeyTurns
+  readonly #waitQueues: KeyWaitQueues
   readonly #clock: Clock
   readonly #isAttached: (session: number) => boolean
 
   constructor(redis: Pick<RedisServices, 'observe'>, isAttached: (session: number) => boolean, clock: Clock) {
     this.#clock = clock
-    this.#turns = new KeyTurns(clock, () => {
+    this.#waitQueues = new KeyWaitQueues(clock, () => {
       for (const group of this.#groups.values()) this.#schedule(group)
     })
     this.#isAttached = isAttached
-    redis.observe(({ session, node }, result) => this.#turns.observe(this.#carriers.get(session) ?? node, result))
+    redis.observe(({ session, node }, result) => this.#waitQueues.observe(this.#senders.get(session) ?? node, result))
   }
 
   /**
@@ -86,12 +86,13 @@ export class SharedPipelines<Request> {
   }
 
   /**
-   * For a connection of this `node` that sends its own pipeline: if another writer has the turn for one of the keys,
-   * resolves when that turn ends. It waits for only one turn, since it gets into the line only by losing a conflict.
+   * For a connection of this `node` that sends its own pipeline: if another writer is at the head of the wait queue of
+   * one of the keys, resolves when that writer leaves. The connection waits for only one writer, since it joins the
+   * queue only by losing a conflict.
    */
-  endOfTurn(names: readonly string[], node: string): Promise<void> | undefined {
-    const name = names.find((each) => this.#turns.mustWait(each, node))
-    return name === undefined ? undefined : this.#turns.endOfTurn(name)
+  untilHeadLeaves(names: readonly string[], node: string): Promise<void> | undefined {
+    const name = names.find((each) => this.#waitQueues.mustWait(each, node))
+    return name === undefined ? undefined : this.#waitQueues.untilHeadLeaves(name)
   }
 
   #schedule(group: Group<Request>): void {
@@ -111,15 +112,15 @@ export class SharedPipelines<Request> {
     this.#due.clear()
   }
 
-  /** Takes the members for the next pipeline out of the group's line. */
+  /** Takes the members for the next pipeline from those that wait in the group. */
   #gather(group: Group<Request>): Waiting<Request>[] {
-    const turns = this.#turns
+    const waitQueues = this.#waitQueues
     const batch: Waiting<Request>[] = []
     const contended: Waiting<Request>[] = []
     const left: Waiting<Request>[] = []
-    /** The keys of the members that stay in line. Later members must not take them, or these could wait for ever. */
+    /** The keys of the members that keep waiting. Later members must not take them, or these could wait for ever. */
     const reserved = new Set<string>()
-    const isTaken = (name: string) => group.busy.has(name) || reserved.has(name) || turns.mustWait(name, group)
+    const isTaken = (name: string) => group.busy.has(name) || reserved.has(name) || waitQueues.mustWait(name, group)
     let count = 0
     for (const waiting of group.waiting) {
       const { session, requests, names } = waiting.member
@@ -130,7 +131,7 @@ export class SharedPipelines<Request> {
         for (const name of names) reserved.add(name)
       } else {
         count += requests.length
-        ;(names.some((name) => turns.isContended(name)) ? contended : batch).push(waiting)
+        ;(names.some((name) => waitQueues.isContended(name)) ? contended : batch).push(waiting)
       }
     }
     group.waiting = left
@@ -139,18 +140,18 @@ export class SharedPipelines<Request> {
   }
 
   async #send(group: Group<Request>, batch: readonly Waiting<Request>[]): Promise<void> {
-    const carrier = batch[0]!.member
+    const sender = batch[0]!.member
     const requests: Request[] = []
     for (const { member } of batch) {
       for (const request of member.requests) requests.push(request)
       for (const name of member.names) group.busy.add(name)
     }
     group.inFlight += batch.length
-    this.#carriers.set(carrier.session, group)
+    this.#senders.set(sender.session, group)
     const startMs = this.#clock.now()
-    const { replies, failure } = await carrier.carry(requests)
-    this.#turns.roundTripMs = this.#clock.now() - startMs
-    this.#carriers.delete(carrier.session)
+    const { replies, failure } = await sender.send(requests)
+    this.#waitQueues.roundTripMs = this.#clock.now() - startMs
+    this.#senders.delete(sender.session)
     group.inFlight -= batch.length
     const again: Waiting<Request>[] = []
     let first = 0

@@ -45,7 +45,7 @@ export class Blocked {
 }
 
 export interface Waiter {
-  /** Resolves when the command should run again. The waiter keeps its position in line while the command runs. */
+  /** Resolves when the command should run again. The waiter keeps its place in the queue while the command runs. */
   next(blocked: Blocked): Promise<void>
   /** Resolves the pending promise of `next` at once, which ends the wait of the blocked command. */
   wake(): void

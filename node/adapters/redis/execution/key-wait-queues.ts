@@ -1,0 +1,86 @@
+/**
+ * A wait queue for the writers of each contended key. A command such as INCR is applied only if its key has not changed
+ * since it was planned, so a client or a shared pipeline that writes the key without a break would defeat every other
+ * writer for ever. A writer that loses a conflict therefore joins the key's wait queue. Each node sees all conflicts in
+ * the log, and holds back its writes of the key while another writer is at the head of that queue.
+ *
+ * The wait queues only make conflicts rare. The conditions in the pipelines keep the writes correct without them.
+ */
+import type { PipelineResult } from '../../../../wire/redis/results.ts'
+import type { Clock } from '../../shared/adapter.ts'
+
+/** A queue drops its head after this many round trips, or after `HEAD_MS_MIN`, in case it does not try again. */
+const HEAD_ROUND_TRIPS = 4
+const HEAD_MS_MIN = 20
+const HEAD_MS_MAX = 1_000
+/** The most keys that have a wait queue at one time. */
+const KEYS_MAX = 1_024
+
+/** A shared pipeline of this node, or the id of a node for all other writers there. */
+export type Writer = object | string
+
+interface WaitQueue {
+  readonly writers: Writer[]
+  /** Called when the head, which is the first of `writers`, leaves. */
+  readonly waiters: (() => void)[]
+  cancelTimer(): void
+}
+
+export class KeyWaitQueues {
+  /** How long the last shared pipeline has taken to be applied. */
+  roundTripMs = 0
+  readonly #clock: Pick<Clock, 'setTimer'>
+  readonly #onHeadLeft: () => void
+  /** For each key, the writers that have lost a conflict and have not written since, in the order of the conflicts. */
+  readonly #queues = new Map<string, WaitQueue>()
+
+  /** `onHeadLeft` is called when the head of any queue has left. */
+  constructor(clock: Pick<Clock, 'setTimer'>, onHeadLeft: () => void) {
+    this.#clock = clock
+    this.#onHeadLeft = onHeadLeft
+  }
+
+  isContended(name: string): boolean {
+    return this.#queues.has(name)
+  }
+
+  mustWait(name: string, writer: Writer): boolean {
+    return (this.#queues.get(name)?.writers[0] ?? writer) !== writer
+  }
+
+  /** Resolves when the current head of the key's queue leaves. The key must be contended. */
+  untilHeadLeaves(name: string): Promise<void> {
+    return new Promise((resolve) => void this.#queues.get(name)!.waiters.push(resolve))
+  }
+
+  /** Call it with the result of every pipeline in the log. */
+  observe(writer: Writer, { checkedKeys, conflict }: Pick<PipelineResult, 'checkedKeys' | 'conflict'>): void {
+    if (this.#queues.size > 0) for (const name of checkedKeys ?? []) this.#leave(name, writer)
+    if (conflict === undefined) return
+    const queue = this.#queues.get(conflict)
+    if (queue === undefined && this.#queues.size < KEYS_MAX) this.#startHeadTimeout(conflict, [writer])
+    else if (queue?.writers.includes(writer) === false) queue.writers.push(writer)
+  }
+
+  #startHeadTimeout(name: string, writers: Writer[]): void {
+    const timeoutMs = Math.min(HEAD_MS_MAX, Math.max(HEAD_MS_MIN, HEAD_ROUND_TRIPS * this.roundTripMs))
+    this.#queues.set(name, {
+      writers,
+      waiters: [],
+      cancelTimer: this.#clock.setTimer(timeoutMs, () => this.#leave(name, writers[0]!)),
+    })
+  }
+
+  #leave(name: string, writer: Writer): void {
+    const queue = this.#queues.get(name)
+    const place = queue?.writers.indexOf(writer) ?? -1
+    if (queue === undefined || place < 0) return
+    queue.writers.splice(place, 1)
+    if (place > 0) return
+    queue.cancelTimer()
+    if (queue.writers.length === 0) this.#queues.delete(name)
+    else this.#startHeadTimeout(name, queue.writers)
+    for (const wake of queue.waiters) wake()
+    this.#onHeadLeft()
+  }
+}
