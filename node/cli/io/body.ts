@@ -155,7 +155,12 @@ function roundedNumber(json: string): string | undefined {
  * `42` or `true`, is too often meant as text.
  */
 function looksLikeJson(text: string): boolean {
-  if (!/^\s*[[{]/.test(text)) return false
+  return /^\s*[[{]/.test(text) && isJson(text)
+}
+
+export function isJson(text: string): boolean {
+  // Most text fails this test, which is much cheaper than an error from the parser.
+  if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return false
   try {
     JSON.parse(text)
     return true

@@ -7,6 +7,7 @@
  */
 import { type Command, Option } from 'commander'
 import type { StoredMessage, StreamMessage } from '../../../client/index.ts'
+import { isJson } from './body.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
 import { escapeControls } from './terminal-text.ts'
 
@@ -127,17 +128,7 @@ export function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
  */
 export function describeBody(body: unknown, isTerminal = process.stdout.isTTY === true): string {
   if (!isTerminal) return formatBody(body)
-  if (typeof body === 'string') return readsAsJson(body) || escapeControls(body) !== body ? JSON.stringify(body) : body
+  if (typeof body === 'string') return isJson(body) || escapeControls(body) !== body ? JSON.stringify(body) : body
   if (!(body instanceof Uint8Array)) return formatBody(body)
   return `<${body.length} ${body.length === 1 ? 'byte' : 'bytes'}> ${Buffer.from(body).toString('base64')}`
-}
-
-function readsAsJson(text: string): boolean {
-  if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return false
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
 }
