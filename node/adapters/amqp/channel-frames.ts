@@ -4,10 +4,6 @@
  * `channel.close` or `channel.close-ok`.
  */
 
-import type { Client } from '../../../client/index.ts'
-import type { Namespace } from '../../../wire/model/virtual-host.ts'
-import type { Clock } from '../shared/adapter.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { ChannelContext, OpenChannel, ReceivingChannel } from './channel-context.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
@@ -17,14 +13,8 @@ import type { Content, Method, MethodName } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
 /** What the frame level of a channel needs from its connection. */
-export interface ChannelFramesContext {
-  readonly clock: Clock
-  readonly client: Client
-  /** The name with which the client has logged in. */
-  readonly user: string
-  readonly host: Namespace
-  readonly supportsCancelNotify: boolean
-  readonly uncommitted: MemoryBudget
+export interface ChannelFramesContext
+  extends Pick<ChannelContext, 'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted'> {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
   /** The client is connected, and the node has not sent `connection.close`. */
   isConnected(): boolean
