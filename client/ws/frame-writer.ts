@@ -24,7 +24,7 @@ const PAYLOAD_AT = 16
  */
 const REUSED_BYTES_MIN = 16 * 1024
 /** A part of a frame below this size is copied, which costs less than passing one more buffer to the write. */
-const VIEW_BYTES_MIN = 32 * 1024
+export const VIEW_BYTES_MIN = 32 * 1024
 /**
  * A part that is written without a copy keeps its whole underlying buffer in memory until the peer has read it, but
  * only its own bytes count as buffered. So a part is copied if its buffer is this many times larger than the part.

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RawData, WebSocket } from 'ws'
-import { FrameWriter } from '../../client/ws/frame-writer.ts'
+import { FrameWriter, VIEW_BYTES_MIN } from '../../client/ws/frame-writer.ts'
 import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { type ByteParts, joinParts } from '../../wire/collections/byte-parts.ts'
@@ -81,6 +81,11 @@ export interface FrameSocket {
 export function sendParts(socket: FrameSocket, parts: ByteParts): void {
   if (socket.sendParts === undefined) socket.send(joinParts(parts))
   else socket.sendParts(parts)
+}
+
+/** Whether `sendParts` copies this part before it returns, so that the caller may then reuse the part's bytes. */
+export function isCopiedWhenSent(part: Uint8Array): boolean {
+  return part.length < VIEW_BYTES_MIN
 }
 
 /** A `FrameSocket` over the network. It wraps a WebSocket of the `ws` library and the TCP socket beneath it. */

@@ -72,13 +72,16 @@ export class ByteWriter {
 
   /** Reserves `length` bytes, and returns the position at which they begin. May replace the buffer `bytes`. */
   reserve(length: number): number {
-    if (this.at + length > this.bytes.length) {
-      const larger = Buffer.allocUnsafe(2 * (this.at + length))
-      this.bytes.copy(larger, 0, 0, this.at)
-      this.bytes = larger
-    }
+    if (this.at + length > this.bytes.length) this.grow(this.at + length)
     this.at += length
     return this.at - length
+  }
+
+  /** Replaces the buffer with one of at least `capacity` bytes. */
+  protected grow(capacity: number): void {
+    const larger = Buffer.allocUnsafe(2 * capacity)
+    this.bytes.copy(larger, 0, 0, this.at)
+    this.bytes = larger
   }
 
   put(bytes: Uint8Array): void {

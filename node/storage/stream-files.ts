@@ -5,6 +5,7 @@
  * only its own descriptor, and a few files stay open for reading.
  */
 import { join } from 'node:path'
+import { takeBuffer } from '../../wire/collections/buffer-pool.ts'
 import { StorageFailedError } from './errors.ts'
 import { ensureDirectory } from './files/directories.ts'
 import type { File, Files } from './files/files.ts'
@@ -54,10 +55,11 @@ export class StreamFiles {
   /**
    * Reads `length` bytes of the file. Missing or unreadable bytes are replaced by filler, so their pages fail their
    * checksums. Unreadable sectors are never fatal, since their pages can be fetched from a peer and written again.
+   * The caller may pass the result to `releaseBuffer`.
    */
   read(name: string, position: number, length: number): Promise<Uint8Array> {
     return this.#run(this.#reads, name, async () => {
-      const bytes = Buffer.allocUnsafeSlow(length)
+      const bytes = takeBuffer(length)
       const file = await this.#opened(name)
       return bytes.fill(0, file === undefined ? 0 : await readAround(file, bytes, position, Number.POSITIVE_INFINITY))
     })

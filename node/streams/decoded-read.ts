@@ -29,7 +29,7 @@ export async function readDecoded(reader: Pick<SegmentReader, 'read'>, wanted: D
       ? reader.read(segment, offset, bytesMax, Number.POSITIVE_INFINITY)
       : reader.read(segment, offset, Math.ceil((bytesMax * segment.bytes) / decodedBytesOf(segment)), countMax))
   const hasBatches = 'ranges' in read && read.ranges.some(({ batch }) => batch !== undefined)
-  return hasBatches ? { ranges: decodeRanges(read.ranges, wanted) } : read
+  return hasBatches ? { ...read, ranges: decodeRanges(read.ranges, wanted) } : read
 }
 
 /** Whether one of the spans covers all offsets of the range, as it does for a batch of an aborted transaction. */

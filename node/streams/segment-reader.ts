@@ -1,4 +1,5 @@
 /** Finds messages in a segment by offset or time, with a binary search of its pages. */
+import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { StreamSegment, TimeField } from '../machine/index.ts'
@@ -14,8 +15,24 @@ const POSITIONS_MAX = 1_024
 const PROBE_PAGES_MAX = 64
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 
-/** The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. */
-export type SegmentRead = { readonly ranges: readonly StoredRange[] } | { readonly lostUntil: number }
+/** A read takes this much more than the expected size of its records, since their sizes vary. */
+const SIZE_ALLOWANCE = 1 + 1 / 16
+/** If a read has more records than this, the part of one record that it wastes is smaller than that allowance. */
+const SMALL_RECORDS_MIN = 16
+
+/**
+ * The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. The
+ * messages may be views of `buffer`, which their last user may pass to `releaseBuffer`.
+ */
+export type SegmentRead =
+  | { readonly ranges: readonly StoredRange[]; readonly buffer: Uint8Array }
+  | { readonly lostUntil: number }
+
+/** Where a read continues: the page in which its first record begins, and the probable size of its records. */
+interface Position {
+  readonly page: number
+  readonly recordBytes: number
+}
 
 /** The result of a binary search of a segment: the last intact page that matches, and the next intact page's offset. */
 interface Found {
@@ -41,8 +58,8 @@ interface Probe {
 export class SegmentReader {
   readonly #pages: Pick<PageStore, 'read'>
   readonly #reach: (segment: StreamSegment) => Promise<void>
-  /** Maps a file name and an offset to the page where a read of that offset starts. The oldest entry comes first. */
-  readonly #positions = new Map<string, number>()
+  /** Maps a file name and an offset to the place where a read of that offset starts. The oldest entry comes first. */
+  readonly #positions = new Map<string, Position>()
 
   /** `reach` resolves when the sealer has written all pages of the given segment, or has queued them for repair. */
   constructor(pages: Pick<PageStore, 'read'>, reach: (segment: StreamSegment) => Promise<void>) {
@@ -56,13 +73,15 @@ export class SegmentReader {
    */
   async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
-    const cachedPage = this.#positions.get(positionKey(segment, offset))
+    const position = this.#positions.get(positionKey(segment, offset))
     this.#positions.delete(positionKey(segment, offset))
-    const known =
-      cachedPage === undefined ? undefined : await this.#readFrom(segment, cachedPage, offset, bytesMax, countMax)
+    const known = position && (await this.#readFrom(segment, position, offset, bytesMax, countMax))
     if (known !== undefined) return known
     const { page, nextOffset, isFinal } = await this.#search(segment, (each) => each.offset <= offset)
-    const read = page === undefined ? undefined : await this.#readFrom(segment, page, offset, bytesMax, countMax)
+    const read =
+      page === undefined
+        ? undefined
+        : await this.#readFrom(segment, { page, recordBytes: 1 }, offset, bytesMax, countMax)
     if (read === undefined && !isFinal) throw unavailable(segment)
     return read ?? { lostUntil: nextOffset }
   }
@@ -86,27 +105,28 @@ export class SegmentReader {
   }
 
   /**
-   * Reads ranges from page number `first` on. Returns undefined if a part of the range with `offset` is in a lost page.
+   * Reads ranges from the given position on. Returns undefined if a part of the range with `offset` is in a lost page.
    */
   async #readFrom(
     segment: StreamSegment,
-    first: number,
+    { page: first, recordBytes }: Position,
     offset: number,
     bytesMax: number,
     countMax: number,
   ): Promise<SegmentRead | undefined> {
     const pages: SegmentPage[] = []
     let payloads = NO_BYTES
-    for (let missingBytes = bytesMax; first + pages.length < segment.pages; ) {
+    for (let missingBytes = wholeRecords(bytesMax, recordBytes); first + pages.length < segment.pages; ) {
       const page = first + pages.length
       const count = Math.min(Math.ceil(missingBytes / PAYLOAD_BYTES) + 1, segment.pages - page)
       const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, count)
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
       const added = joinPayloads(bytes, pages.slice(page - first))
-      payloads = payloads.length === 0 ? added : joinParts([payloads, added])
+      payloads = payloads.length === 0 ? added : joinAndRelease(payloads, added)
       const records = recordsIn(pages, payloads)
       while (records.missingBytes === 0 && records.next <= offset) records.skip()
-      if (records.missingBytes === 0) return this.#collectRanges(segment, records, bytesMax, countMax, { first, pages })
+      if (records.missingBytes === 0)
+        return this.#collectRanges(segment, records, bytesMax, countMax, { first, pages, buffer: payloads })
       if (!isFinal) throw unavailable(segment)
       if (isIntact.includes(false)) break
       missingBytes = records.missingBytes
@@ -119,11 +139,11 @@ export class SegmentReader {
     records: RecordReader,
     bytesMax: number,
     countMax: number,
-    { first, pages }: { readonly first: number; readonly pages: readonly SegmentPage[] },
+    { first, pages, buffer }: { readonly first: number; readonly pages: SegmentPage[]; readonly buffer: Uint8Array },
   ): SegmentRead {
     const ranges: StoredRange[] = []
-    let next = 0
-    for (let bytes = 0, count = 0; records.missingBytes === 0 && bytes < bytesMax && count < countMax; records.skip()) {
+    let [next, bytes] = [0, 0]
+    for (let count = 0; records.missingBytes === 0 && bytes < bytesMax && count < countMax; records.skip()) {
       const range = records.read()
       if (range.messages === undefined && ranges.length === 0) return { lostUntil: records.next }
       if (range.messages === undefined) break
@@ -132,9 +152,10 @@ export class SegmentReader {
       count += range.count
       next = records.next
     }
-    this.#positions.set(positionKey(segment, next), first + pages.findLastIndex(({ offset }) => offset <= next))
+    const page = first + pages.findLastIndex(({ offset }) => offset <= next)
+    this.#positions.set(positionKey(segment, next), { page, recordBytes: bytes / ranges.length })
     if (this.#positions.size > POSITIONS_MAX) this.#positions.delete(this.#positions.keys().next().value!)
-    return { ranges }
+    return { ranges, buffer }
   }
 
   /** Binary search for the last page that `fits`, which must hold for a prefix of the pages. Skips damaged pages. */
@@ -165,6 +186,21 @@ export class SegmentReader {
     }
     return { probe: undefined, isFinal }
   }
+}
+
+/**
+ * Returns how many bytes to read for up to `bytesMax` bytes of records of about this size. A record that is read only in
+ * part is dropped, and the next read would read it again.
+ */
+function wholeRecords(bytesMax: number, recordBytes: number): number {
+  const count = Math.max(1, Math.floor(bytesMax / recordBytes))
+  return count > SMALL_RECORDS_MIN ? bytesMax : SIZE_ALLOWANCE * count * recordBytes
+}
+
+function joinAndRelease(...parts: Uint8Array[]): Uint8Array {
+  const joined = joinParts(parts)
+  for (const part of parts) releaseBuffer(part)
+  return joined
 }
 
 function positionKey({ name }: StreamSegment, offset: number): string {

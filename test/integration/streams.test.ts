@@ -53,6 +53,17 @@ it('Appends get each offset once and a reader gets each message once, while ever
   await mesh.agreedState()
 })
 
+// The node reuses the buffers of its reads, but its socket refers to large messages until it has written them.
+it('Small and large messages arrive intact when they are read from segment files', async () => {
+  const mesh = closeAfterTest(await TestMesh.start())
+  const stream = (await mesh.clientOf(undefined, quiet)).stream('log')
+  await stream.declare({ retention: 'forever', segmentBytes: MIB })
+  const bodies = upTo(300).map((n) => `${n},`.repeat(n < 200 ? 2_000 : 20_000 + 100 * n))
+  await Promise.all(bodies.map((body) => stream.append('a', body)))
+  const read = await readAll(stream)
+  expect(bodies.filter((body, n) => read[n]?.[1] !== body).length).toBe(0)
+})
+
 it('A stream outlasts compaction, the install of a checkpoint and a restart of all nodes', async () => {
   const mesh = closeAfterTest(await TestMesh.start(small))
   const absent = mesh.ids[2]!

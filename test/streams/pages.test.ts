@@ -129,6 +129,26 @@ it('A seal that is larger than the buffer of the sealer is written in parts', as
   expect(await world.nodes[0]!.read(segment!)).toEqual(inLog(world, segment!))
 })
 
+it('A reader of large records reads each page about once', async () => {
+  const world = new Replicas({ segmentBytes: 4 << 20 })
+  const [node] = world.nodes
+  world.publishEach(Array.from({ length: 40 }, (_, i) => 100_000 + 1_000 * (i % 5)))
+  await world.sealed()
+  let readBytes = 0
+  const open = node!.disk.open.bind(node!.disk)
+  node!.disk.open = async (...args) => {
+    const file = await open(...args)
+    const read: typeof file.read = (buffer, position) => {
+      readBytes += buffer.length
+      return file.read(buffer, position)
+    }
+    return { ...file, read }
+  }
+  const [segment] = world.machine.streams.segments()
+  expect(await node!.read(segment!, segment!.first, 190_000)).toHaveLength(segment!.next)
+  expect(readBytes / (segment!.pages * PAGE_BYTES)).toBeLessThan(1.3)
+})
+
 // Nodes of different releases repair each other's files, so any change of these bytes needs a new machine version.
 it('The name and the bytes of a segment file do not change', async () => {
   const world = new Replicas({ segmentBytes: 32_768 })

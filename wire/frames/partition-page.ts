@@ -36,7 +36,9 @@ export interface PartitionPage {
   readonly ranges: readonly OffsetRange[]
   /** The next offsets, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
+  /** The messages may be views of this buffer. Their last user may pass it to `releaseBuffer`. */
+  readonly buffer?: Uint8Array | undefined
 }
 
 /** The result of a read with a cursor over all partitions, before its messages are encoded. */
-export interface CursorPage extends Omit<StreamPage, 'messages'>, Pick<PartitionPage, 'messages'> {}
+export interface CursorPage extends Omit<StreamPage, 'messages'>, Pick<PartitionPage, 'messages' | 'buffer'> {}

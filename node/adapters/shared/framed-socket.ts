@@ -4,6 +4,7 @@
  * read after the client has closed its socket.
  */
 import type { Duplex } from 'node:stream'
+import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
 import type { Clock } from './adapter.ts'
 import { surviveWriteErrors } from './write-errors.ts'
 
@@ -28,6 +29,8 @@ export interface FrameEncoder {
   readonly size: number
   /** Returns the buffered bytes and empties the buffer. */
   take(): readonly Uint8Array[]
+  /** True if nobody else refers to the buffers that `take` returns, so that they can be reused after the write. */
+  readonly ownsBuffers?: boolean
 }
 
 export interface FramedSocketCallbacks<Frame extends unknown[]> {
@@ -194,7 +197,11 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     const parts = this.writer.take()
     if (parts.length === 0 || !this.isConnected) return
     this.#socket.cork()
-    for (const part of parts) this.#socket.write(part)
+    for (const part of parts) {
+      // A buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
+      if (this.writer.ownsBuffers) this.#socket.write(part, (error) => error ?? releaseBuffer(part))
+      else this.#socket.write(part)
+    }
     this.#socket.uncork()
     if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
   }

@@ -56,7 +56,7 @@ export interface PartitionReaderOptions {
 /** Where the next messages of a reader are: in a segment, or in ranges of the log. */
 type Plan = Pick<ReadPlan, 'ranges' | 'sealed'>
 
-interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges'> {
+interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges' | 'buffer'> {
   /** The first stored range of messages that the read got from a segment. Undefined if it read from the log. */
   readonly record?: StoredRange | undefined
   /** Set if the read stopped at messages that this node does not have. */
@@ -251,7 +251,7 @@ export class PartitionReader {
         addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
       }
     }
-    return { messages, ranges, record: read.ranges[0] }
+    return { messages, ranges, record: read.ranges[0], buffer: read.buffer }
   }
 
   /**

@@ -50,7 +50,7 @@ import { noSuchStreamError, PartitionReader } from './partition-reader.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryPermissions } from './permissions.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
-import { encodePageAnswer, StreamReads } from './stream-reads.ts'
+import { encodePageAnswer, releasePage, StreamReads } from './stream-reads.ts'
 import { findUnread, withStreams } from './unread/find.ts'
 import { listUnread } from './unread/scan.ts'
 import { userQuery } from './users.ts'
@@ -341,6 +341,7 @@ export class Queries implements QueryHandler {
         throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
       if (!isLarge && length > ANSWER_BYTES_MAX) throw tooLong()
       session.sendParts(frame)
+      if (what === 'readStream') releasePage(value as CursorPage)
       return length
     } catch (error) {
       if (isInvariantError(error)) throw error

@@ -2,6 +2,7 @@
  * Serves readers that have a cursor over all partitions of a stream: those of the SDK, and AMQP's consumers. A reader
  * has no replicated state: it long-polls its own node for the messages from an offset on.
  */
+import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
 import type { ByteParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
@@ -20,6 +21,7 @@ import {
 } from '../../../wire/model/stream.ts'
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
+import { isCopiedWhenSent } from '../../net/frame-socket.ts'
 import { readChain } from './key-chain.ts'
 import {
   messagesMissingError,
@@ -152,11 +154,11 @@ export class StreamReads {
  */
 function pageOf(
   offsets: readonly number[],
-  { messages, ranges }: PartitionPage,
+  { messages, ranges, buffer }: PartitionPage,
   searched?: { readonly partition: number; readonly end: number },
 ): CursorPage {
-  if (searched === undefined) return { offsets, messages, ranges }
-  return { offsets, messages, ranges: [...ranges, [searched.partition, searched.end, 0]] }
+  if (searched === undefined) return { offsets, messages, ranges, buffer }
+  return { offsets, messages, buffer, ranges: [...ranges, [searched.partition, searched.end, 0]] }
 }
 
 function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
@@ -167,10 +169,15 @@ function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
  * Encodes the answer to the SDK's query `readStream`, without copying the messages. Its value is a `StreamPage`, which
  * has the messages as one deliver frame.
  */
-export function encodePageAnswer(id: number, { messages, ...page }: CursorPage): ByteParts {
+export function encodePageAnswer(id: number, { messages, buffer: _, ...page }: CursorPage): ByteParts {
   if (messages.length === 0) return [encodeSessionFrame(FrameKind.answer, { id, value: page })]
   const value: StreamPage = { ...page, messages: new Uint8Array(0) }
   return [Uint8Array.of(FrameKind.answer), ...encodeEndingWith({ id, value }, encodeDeliverFrame(0, 0, 0, messages))]
+}
+
+/** Lets the page's buffer be reused, unless the socket still refers to it. Call it when the answer has been sent. */
+export function releasePage({ messages, buffer }: CursorPage): void {
+  if (buffer !== undefined && messages.every(({ message }) => isCopiedWhenSent(message))) releaseBuffer(buffer)
 }
 
 function replaced(name: string): MeshError {

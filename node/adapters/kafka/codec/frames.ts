@@ -69,6 +69,7 @@ export class FrameReader {
 
 /** Buffers the parts of responses until the next flush. */
 export class FrameWriter {
+  readonly ownsBuffers = true
   #parts: Buffer[] = []
   size = 0
 

@@ -1,6 +1,7 @@
 /** Reads the records of one partition from the node's replica. */
+import { releaseBuffer } from '../../../../wire/collections/buffer-pool.ts'
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
-import type { PartitionRead } from '../../../../wire/frames/partition-page.ts'
+import type { PartitionPage, PartitionRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import type { KafkaRecord } from '../../../record-batches/format.ts'
 import { Code, KafkaError, type Translation } from '../errors.ts'
@@ -29,6 +30,7 @@ export function offsetsOf(context: RequestContext, { name, id }: StreamMetadata,
   throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')
 }
 
+/** A visitor must copy the bytes that it keeps, since their buffer is reused after the visit. */
 export interface RecordVisitor {
   /** Called with all messages of one read, before their records are visited. */
   page?(messages: readonly OutgoingDelivery[]): void
@@ -38,23 +40,32 @@ export interface RecordVisitor {
   batch?(offset: number, count: number, batch: Uint8Array): boolean
 }
 
-/**
- * Reads once from the partition, and visits the records. Resolves with the offset at which to continue, and whether the
- * visitor has stopped there.
- */
+/** The offset at which to continue, and whether the visitor has stopped there. */
+interface Visited {
+  readonly offset: number
+  readonly isStopped: boolean
+}
+
+/** Reads once from the partition, and visits the records. */
 export async function visitPage(
   { view, warn }: RequestContext,
   read: PartitionRead,
   visitor: RecordVisitor,
-): Promise<{ readonly offset: number; readonly isStopped: boolean }> {
-  const { messages, ranges, lost } = await view.readPartition(read)
-  if (lost !== undefined) {
-    const [partition, first, count] = lost
+): Promise<Visited> {
+  const page = await view.readPartition(read)
+  if (page.lost !== undefined) {
+    const [partition, first, count] = page.lost
     warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })
     throw new KafkaError(Code.corruptMessage, `the offsets ${first} to ${first + count - 1} are damaged on all nodes`)
   }
+  const visited = visit(page, read.offset, visitor)
+  if (page.buffer !== undefined) releaseBuffer(page.buffer)
+  return visited
+}
+
+function visit({ messages, ranges }: PartitionPage, from: number, visitor: RecordVisitor): Visited {
   visitor.page?.(messages)
-  let [row, offset] = [0, read.offset]
+  let [row, offset] = [0, from]
   for (const [, first, count] of ranges) {
     for (offset = first; offset < first + count; ) {
       const stored = messages[row++]!

@@ -3,6 +3,7 @@
  * stored batches.
  */
 import { crc32c } from '@node-rs/crc32'
+import { releaseBuffer, takeBuffer } from '../../../../wire/collections/buffer-pool.ts'
 import { ByteWriter, varintSize, writeInt64 } from '../../../record-batches/bytes.ts'
 import {
   Attribute,
@@ -31,8 +32,23 @@ interface OpenBatch {
   count: number
 }
 
+/** Below this size, Node's own pool of small buffers is cheaper. */
+const POOLED_BYTES_MIN = 8 * 1024
+
+/** Takes its large buffers from the pool. Every view of its bytes is invalid once it has grown. */
+class PooledWriter extends ByteWriter {
+  protected override grow(capacity: number): void {
+    if (capacity < POOLED_BYTES_MIN) return super.grow(capacity)
+    const { buffer, length } = takeBuffer(Math.max(capacity, 2 * this.bytes.length))
+    const larger = Buffer.from(buffer, 0, length)
+    this.bytes.copy(larger, 0, 0, this.at)
+    releaseBuffer(this.bytes)
+    this.bytes = larger
+  }
+}
+
 export class BatchWriter {
-  readonly #out = new ByteWriter(0)
+  readonly #out = new PooledWriter(0)
   #batch: OpenBatch | undefined
 
   get size(): number {
@@ -98,6 +114,7 @@ export class BatchWriter {
     this.#end()
   }
 
+  /** Returns all batches. Their last user may pass them to `releaseBuffer`. */
   finish(): Buffer {
     this.#end()
     return this.#out.written
