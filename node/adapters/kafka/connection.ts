@@ -191,7 +191,9 @@ export class KafkaConnection {
     }
     const { key, version, correlationId } = request
     if (key !== apis.ApiVersions.key) throw new ProtocolError(`version ${version} of the API ${key} is not supported`)
-    return encodeResponse('ApiVersions', { version: 0, correlationId }, { errorCode: Code.unsupportedVersion, apiKeys })
+    // Like Kafka, list only the versions of ApiVersions. The client then asks again, and names its library.
+    const refusal = { errorCode: Code.unsupportedVersion, apiKeys: apiKeys.filter(({ apiKey }) => apiKey === key) }
+    return encodeResponse('ApiVersions', { version: 0, correlationId }, refusal)
   }
 
   async #handle(

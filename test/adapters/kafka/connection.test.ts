@@ -19,13 +19,11 @@ const mesh = useCluster(1, { logger })
 const names = (Object.keys(apis) as ApiName[]).filter((name) => !name.startsWith('Sasl'))
 
 describe('a connection', () => {
-  it('answers an unknown version of ApiVersions in version 0', async () => {
+  it('answers an unknown version of ApiVersions in version 0, with the versions of that request alone', async () => {
     const client = await wireClientOf(mesh())
     const response = await client.exchange(encodeRequest('ApiVersions', {}, 5))
-    expect([response.readInt16BE(4), response.readInt32BE(6)]).toEqual([
-      Code.unsupportedVersion,
-      Object.keys(apis).length,
-    ])
+    const [errorCode, count, key] = [response.readInt16BE(4), response.readInt32BE(6), response.readInt16BE(10)]
+    expect([errorCode, count, key]).toEqual([Code.unsupportedVersion, 1, apis.ApiVersions.key])
     expect((await client.call('ApiVersions', {})).apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 9 })
   })
 
