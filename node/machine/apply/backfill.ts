@@ -9,6 +9,7 @@
 import { logHeader } from '../../../wire/frame.ts'
 import { enqueueInGroup, missedBetween, partsAround, sealedPartitionOf } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
+import { recordUnmatched } from '../delivery/unmatched.ts'
 import { readBackfillFrame } from '../entry/backfill-frame.ts'
 import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -33,6 +34,8 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const gone = Math.max(missed, next - from - kept)
   cursor.missed += missedBetween(group, partition, from, from + gone)
   cursor.moveTo(partition, next)
+  // The tail's topics are checked only after those of the segments, which the cursor may just have passed.
+  recordUnmatched(context, group)
   cursor.backfilledMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length
   context.markDispatched(group)

@@ -137,6 +137,15 @@ describe('a feed', () => {
     expect(stats()).toMatchObject({ ready: 7, group: { unread: [7], offsets: [4], missed: 0 } })
   })
 
+  it('that passes the last segment before the scan of its topics leaves no unmatched message in the backlog', () => {
+    const { world, client, group, publish, nextFeed, stats } = sealedScene()
+    publish(small(3))
+    group({ match: ['other'] })
+    client.consume('s.g', 1)
+    world.apply(nextFeed()!)
+    expect(unreadOf(stats())).toBe(0)
+  })
+
   it('that is cut short has no effect', () => {
     const { world, client, nextFeed, stats } = groupScene({ world: new World(), segmentBytes: 16_384 })
     world.apply({ ...client.publishFrame('t', 't'), sizes: [2, 5_000] })
