@@ -92,16 +92,21 @@ export class RedisGateway {
     )
     const all: Entry[][] = []
     let taken = 0
-    for (const { offset, count, id, logRange, segment } of ranges) {
+    for (let number = 0; number < ranges.length; ) {
+      const { offset, count, id, logRange, segment } = ranges[number]!
+      const end = endOfAdjacent(ranges, number)
+      const adjacent = ranges.slice(number, end)
+      number = end
       if (segment === undefined) {
         all.push(
           Array.from({ length: count }, (_, i) => ({ id: id! + BigInt(i), message: logRange && logged[taken++] })),
         )
         continue
       }
-      const sealed = await this.#sealed.entries(segment as StreamSegment, offset, count)
+      const last = adjacent.at(-1)!
+      const sealed = await this.#sealed.entries(segment as StreamSegment, offset, last.offset + last.count - offset)
       for (const { message } of sealed) onBytes?.(message!.length)
-      all.push(sealed)
+      for (const each of adjacent) all.push(sealed.slice(each.offset - offset, each.offset - offset + each.count))
     }
     return all
   }
@@ -116,4 +121,18 @@ export class RedisGateway {
     }
     return { ...transaction, sealed: [...sealed.values()] }
   }
+}
+
+/**
+ * Returns the number after the last range that can be read from a segment together with the range `first`. Keyed
+ * messages have a range each. Only ranges with ids are combined, since the others may include transaction markers.
+ */
+function endOfAdjacent(ranges: readonly EntryRange[], first: number): number {
+  let end = first + 1
+  for (; end < ranges.length; end++) {
+    const [before, { segment, offset, id }] = [ranges[end - 1]!, ranges[end]!]
+    const isAdjacent = segment !== undefined && segment === before.segment && offset === before.offset + before.count
+    if (!isAdjacent || id === undefined || before.id === undefined) break
+  }
+  return end
 }

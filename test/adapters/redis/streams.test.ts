@@ -280,6 +280,17 @@ describe('At the limits', () => {
     expect(idsOf(await redis.xrange(key, '-', '+'))).toEqual(ids(...between(1, 4000).filter((n) => n % 4 > 0)))
   })
 
+  it('a group reads sealed entries with different keys in few reads of their segments', async () => {
+    const { key, redis, stream } = await streamOf(0, { segmentBytes: limits.segmentBytesMin })
+    await Promise.all(between(1, 1000).map((n) => stream.append(key, 'x'.repeat(100), { key: `${n}` })))
+    const expected = await redis.xrange(key, '-', '+')
+    const reads = vi.spyOn(SegmentReader.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    expect(await redis.xreadgroup('GROUP', 'g', 'ann', 'STREAMS', key, '>')).toEqual([[key, expected]])
+    expect(reads.mock.calls.length).toBeGreaterThan(0)
+    expect(reads.mock.calls.length).toBeLessThan(200)
+  })
+
   it('a read by key of the SDK passes over deleted entries, in segments and in the tail', async () => {
     const { key, redis, stream } = await streamOf(0, { keys: true, segmentBytes: limits.segmentBytesMin })
     for (const n of between(0, 5)) await stream.append(key, 'x'.repeat(n === 2 ? 20_000 : 1), { key: 'a' })
