@@ -204,6 +204,18 @@ it('Pushes to a full list are each sent at most twice, and a bound queue counts 
   expect((frames.mock.contexts as Planner[]).flatMap(({ steps }) => steps).length).toBeLessThanOrEqual(2 * all.length)
 })
 
+it('A connection whose writes are rejected does not keep the others from sharing a pipeline', async () => {
+  const [[pusher, ...others], list, counter] = [await clients(10), newKey(), newKey()]
+  await (await sdk()).queue(list).declare({ maxLength: 1, overflow: 'reject' })
+  await pusher!.rpush(list, 'x')
+  const round = () => Promise.all([outcomeOf(pusher!.rpush(list, 'x')), ...others.map((redis) => redis.incr(counter))])
+  await round()
+  const sessions = watchPipelines()
+  const [pushed, ...counts] = await round()
+  expect([pushed, sorted(counts)]).toEqual(['OOM', upTo(18).slice(9)])
+  expect(sessions.length).toBeLessThan(others.length)
+})
+
 it('Connections share nothing while the cluster has machine version 5', async () => {
   const old = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, machineVersionMax: 5 }, 1))
   const all = upTo(5).map(() => redisAt(old))

@@ -75,6 +75,11 @@ export class Executor {
    * because its remaining requests were planned and sent in vain. Otherwise it doubles, up to `WINDOW_MAX`.
    */
   #window = WINDOW_MAX
+  /**
+   * Whether the connection's last command has failed. A rejection ends its pipeline, so such a connection sends its
+   * commands by itself until one succeeds.
+   */
+  #hasFailed = false
   #registrations: StreamRegistrations | undefined
 
   constructor(connection: Connection, output: Output) {
@@ -92,6 +97,7 @@ export class Executor {
     const replies = await this.#share(raw, requests, written)
     if (replies === undefined) return await this.#pipeline(raw, requests, written).finally(() => this.#unpin(raw))
     for (const reply of replies) this.#output.send(reply)
+    this.#hasFailed = replies.at(-1) instanceof ErrorReply
     const writable = this.#output.untilWritable()
     if (writable !== undefined) await writable
     this.#window = Math.min(WINDOW_MAX, 2 * this.#window)
@@ -123,7 +129,7 @@ export class Executor {
   ): Promise<readonly Reply[] | undefined> | undefined {
     const { services, login, database } = this.#connection
     const { session } = raw
-    if (services.connections.size === 1 || names.length < requests.length) return undefined
+    if (services.connections.size === 1 || this.#hasFailed || names.length < requests.length) return undefined
     // Before machine version 6, keys have no wait queues, so the loser of a conflict would block the others for ever.
     if (services.host.publicFacts.version < SHARING_VERSION) return undefined
     let bytes = 0
@@ -150,7 +156,8 @@ export class Executor {
       }
       if (!(stop instanceof ErrorReply)) return { replies }
       // A rejection ends its pipeline. The later commands may be rejected too, as pushes to a full list are, so each
-      // connection sends them by itself. So do those of merged commands, since there may be room for some of them.
+      // connection sends them by itself. Rejected commands that were merged into one operation are sent again too,
+      // since there may be room for some of them.
       return { replies: stopped!.count > 1 ? replies : [...replies, stop], failure: { count: requests.length } }
     } catch (thrown) {
       const count = plan.requestCount
@@ -171,6 +178,7 @@ export class Executor {
       const writable = this.#output.untilWritable()
       if (writable !== undefined) await writable
     }
+    this.#hasFailed = stop instanceof ErrorReply
     if (stop instanceof ErrorReply) {
       for (let i = 0; i < stopped!.count; i++) this.#output.send(stop)
       count += stopped!.count

@@ -18,12 +18,12 @@ const REQUESTS_MAX = 512
  */
 const FEW_CONNECTIONS = 4
 
-/** What has become of the requests of a shared pipeline. The requests after those that it describes were not run. */
+/** The outcome of a shared pipeline. Its first requests have replies, the next may have failed, and the rest were not run. */
 export interface SharedOutcome {
   /** The replies to the first requests. */
   readonly replies: readonly Reply[]
   /**
-   * The `count` requests after those have failed together. Their connections get the `error`, or, if it is undefined,
+   * The next `count` requests have failed together. Their connections get the `error`, or, if it is undefined,
    * send them again through their own sessions, to learn which of them was the cause.
    */
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
