@@ -24,7 +24,7 @@ function startFeeder(bytes: number, space: BackfillerOptions['space']): Uint8Arr
     group: 0,
     machine: world.machine,
     copies: { framesOf: () => expect.unreachable() },
-    reader: { read: async () => ({ ranges: [run as unknown as StoredRange] }) },
+    reader: { read: async () => ({ ranges: [run as unknown as StoredRange], buffer: new Uint8Array(0) }) },
     space,
     propose: (frame) => void proposed.push(frame),
     onFatal: (error) => expect.unreachable(String(error)),

@@ -124,7 +124,8 @@ it('With any set of pages that only an absent member has, the other ranges can b
       const { reader } = n1.segments
       const read = await world.run(() => reader.read(segment, offset, 1, 1)).catch(codeOf)
       const isReadable = expected[offset] !== undefined
-      expect(read).toMatchObject(isReadable ? { ranges: [expect.objectContaining({ offset })] } : 'Overloaded')
+      const wanted = expect.objectContaining({ ranges: [expect.objectContaining({ offset })] })
+      expect(read).toEqual(isReadable ? wanted : 'Overloaded')
       const found = await world.run(() => reader.offsetAtTime(segment, wallMs)).catch(codeOf)
       // Only the run before it shows that a run is the first of its time.
       if (isReadable && (offset === 0 || expected[offset - 1] !== undefined)) expect(found).toBe(offset)
