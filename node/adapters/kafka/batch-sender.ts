@@ -66,8 +66,8 @@ export class BatchSender {
     const deadlineMs = systemClock.now() + timeoutMs
     return new Promise((resolve, reject) => {
       const onStored = (ack: BatchAck) => {
-        // The topic has lost its new recipient again, and this batch has overtaken the refused ones. Only the client
-        // can decide whether to send those out of order.
+        // This batch has overtaken the refused ones, since it was delayed beyond the pause that follows a refusal. Only
+        // the client can decide whether to send those out of order.
         for (const each of open.refused.splice(0)) each.reject(overtaken())
         resolve(ack)
       }

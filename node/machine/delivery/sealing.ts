@@ -13,9 +13,10 @@ import {
   SMALL_SEGMENTS_MAX,
   TAIL_RANGES_MAX,
 } from '../base/constants.ts'
-import { PAGE_BYTES, pagesFor, type StreamSegment, segmentName } from '../base/segment.ts'
+import { decodedBytesOf, PAGE_BYTES, pagesFor, type StreamSegment, segmentName } from '../base/segment.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
+import { expansionOf } from '../stream/envelope.ts'
 import type { Tail } from '../stream/tail.ts'
 import { recordUnmatchedInPartition } from './unmatched.ts'
 
@@ -88,8 +89,10 @@ function sealOldest(context: ApplyContext, stream: Stream, number: number, count
   const { tail } = partition
   recordUnmatchedInPartition(context, stream, number)
   for (let left = count; left > 0; ) {
-    const fitting = (segment: StreamSegment) =>
-      partitionPoint(left, (ranges) => fits(state, stream, extended(segment, tail.oldest(ranges + 1), index)))
+    const fitting = (segment: StreamSegment) => {
+      const stored = partitionPoint(left, (i) => fits(state, stream, extended(segment, tail.oldest(i + 1), index)))
+      return fittingWhenDecoded(segment, tail, stored)
+    }
     const last = partition.segments.at(-1)
     const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
     const ranges = tail.oldest(Math.max(1, fitting(before)))
@@ -101,6 +104,20 @@ function sealOldest(context: ApplyContext, stream: Stream, number: number, count
     context.effects.push({ type: 'seal', before, segment, ranges })
     left -= ranges.ranges
   }
+}
+
+/**
+ * Returns how many of the tail's oldest `count` ranges the segment can take before its decoded messages exceed the
+ * largest size of a segment. The limits of replies know only a segment's average message size, and rely on that bound.
+ */
+function fittingWhenDecoded(segment: StreamSegment, tail: Tail, count: number): number {
+  if (segment.expansionBytes === undefined && tail.oldest(count).sumExpansion() === 0) return count
+  for (let number = 0, bytes = decodedBytesOf(segment); number < count; number++) {
+    const range = tail.range(number)
+    bytes += range.bytes + expansionOf(range)
+    if (bytes > limits.segmentBytesMax) return number
+  }
+  return count
 }
 
 function emptySegment(state: State, { id, epoch, partitions }: Stream, number: number): StreamSegment {

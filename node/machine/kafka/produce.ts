@@ -19,7 +19,7 @@ import { appendRange, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
-import { acceptsStoredBatches } from '../routing/stored-batches.ts'
+import { acceptsStoredBatches, pauseStoredBatches } from '../routing/stored-batches.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -132,6 +132,7 @@ function storedBatchRejection(state: State, session: Session, stream: Stream): R
   const routed = route(state, stream.name)
   if ('code' in routed) return routed
   if (acceptsStoredBatches(state, stream, routed)) return undefined
+  pauseStoredBatches(state, stream)
   return {
     code: 'Conflict',
     message: `the stream '${stream.name}' or its topic has recipients that need single messages`,

@@ -651,6 +651,8 @@ export class Stream {
   maxBytes = 0
   /** The topic configuration that the Kafka adapter stores with the stream. The machine does not interpret it. */
   config = ''
+  /** The machine time until which the stream refuses stored batches, because it has just refused one. */
+  refusesStoredUntilMs = 0
   /** The arguments with which an AMQP client has created the stream. */
   amqp: AmqpDeclaration | undefined
   /**

@@ -58,19 +58,21 @@ export const streamSections = {
       ...allOf(['ageMs', 'bytes', 'count'], real),
       segmentBytes: integer,
       ...allOf(['ageCheck', 'machineDelay', 'wallDelay'], timer),
+      refusesStoredUntilMs: since(6, real, 0),
     },
     rows: ({ state }) =>
-      map(state.streams.values(), ({ name, creator, id, epoch, retention, segmentBytes, ageCheck, delays }) => {
+      map(state.streams.values(), (stream) => {
+        const { name, creator, id, epoch, retention, segmentBytes, ageCheck, delays, refusesStoredUntilMs } = stream
         const timers = { ageCheck, machineDelay: delays.machine.timer, wallDelay: delays.wall.timer }
-        return { name, creator, id, epoch, segmentBytes, ...retention, ...timers }
+        return { name, creator, id, epoch, segmentBytes, ...retention, ...timers, refusesStoredUntilMs }
       }),
-    restore({ name, creator, id, epoch, segmentBytes, ageCheck, machineDelay, wallDelay, ...retention }, into) {
+    restore({ name, creator, id, ageMs, bytes, count, ageCheck, machineDelay, wallDelay, ...fields }, into) {
       const { state, streams } = into
       ensure(
         !state.streams.has(name) && !state.queues.has(name) && !streams.has(id),
         `the stream '${name}' is there twice`,
       )
-      const stream = Object.assign(new Stream(id, name, creator, retention), { epoch, segmentBytes })
+      const stream = Object.assign(new Stream(id, name, creator, { ageMs, bytes, count }), fields)
       state.timers.setNoLater(stream.ageCheck, ageCheck)
       into.delayTimers.set(stream, { machine: machineDelay, wall: wallDelay })
       streams.set(id, stream)

@@ -55,10 +55,27 @@ describe('refuses a stored batch, and accepts its records as single messages,', 
     expect([...outcomes, send(2, { producer: plain(id, 0) })]).toEqual(['Conflict', 'Conflict', 0])
   })
 
+  it('for a while after a refusal, so that it cannot overtake the refused batch', () => {
+    const { world, client, send, stored } = storedScene()
+    client.queue('q', 's')
+    const first = send(2, stored)
+    client.control({ type: 'deleteQueue', queue: 'q' })
+    const second = send(2, stored)
+    world.advance(10_000)
+    expect([first, second, send(2, stored)]).toEqual(['Conflict', 'Conflict', 0])
+  })
+
   it('from a session outside the nodes', () => {
     const { client, send, stored } = storedScene()
     expect([send(2, { ...stored, from: client }), send(2)]).toEqual(['Validation', 0])
   })
+})
+
+it('begins a new segment before the decoded messages exceed the largest size of a segment', () => {
+  const { world, client, send, stored } = storedScene()
+  for (let i = 0; i < 70; i++) send(4, { ...stored, decodedBytes: 4 * 1024 * 1024 })
+  client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
+  expect(world.machine.streams.segments().map(({ first, next }) => (next - first) / 4)).toEqual([32, 32, 6])
 })
 
 it('does not exist in machine version 5', () => {
