@@ -22,10 +22,8 @@ export class CompressionError extends Error {
 }
 
 /** The start of the framing that Java's snappy library puts around its blocks. */
-const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
+export const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
-const LZ4_FLAGS_AT = 4
-const LZ4_INDEPENDENT_BLOCKS = 0x20
 const ZSTD_MAGIC = 0xfd2fb528
 /**
  * The most bytes that the fallback Zstandard library, fzstd, may copy for one batch. It copies its whole window for
@@ -35,7 +33,7 @@ const ZSTD_MOVED_BYTES_MAX = 2 ** 31
 
 type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
 /** Node has Zstandard built in since version 22.15. */
-const nativeZstd = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
+export const nativeZstd = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
 
 /** The LZ4 library is a native addon. It is loaded on first use, so that nodes without Kafka clients do not need it. */
 let lz4: typeof Lz4 | undefined
@@ -62,23 +60,6 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
 }
 
 /**
- * Whether all nodes and consumers can decompress these bytes, given that this node has got `inflatedBytes` from them.
- * Some clients read only one gzip member, or reject bytes after an LZ4 frame. Kafka's Java client reads no LZ4 frame
- * whose blocks depend on each other.
- */
-export function isPortable(codec: number, bytes: Buffer, inflatedBytes: number): boolean {
-  try {
-    // A gzip member ends with the size of its data.
-    if (codec === Codec.gzip) return bytes.readUInt32LE(bytes.length - 4) === inflatedBytes
-    if (codec === Codec.lz4)
-      return (bytes[LZ4_FLAGS_AT]! & LZ4_INDEPENDENT_BLOCKS) !== 0 && lz4FrameEnd(bytes) === bytes.length
-    return codec !== Codec.zstd || isPortableZstd(bytes, inflatedBytes)
-  } catch {
-    return false
-  }
-}
-
-/**
  * Decompresses the records of a stored batch. Another node may have validated the batch with the fallback library for
  * Zstandard, which is less strict than Node's own.
  */
@@ -95,7 +76,7 @@ function tooLarge(): CompressionError {
   return new CompressionError('tooLarge', `the batch has more than ${INFLATED_BYTES_MAX} bytes when it is decompressed`)
 }
 
-function fromSnappy(bytes: Buffer): Buffer {
+export function snappyBlocksOf(bytes: Buffer): Buffer[] {
   const blocks: Buffer[] = []
   if (bytes.subarray(0, SNAPPY_FRAMING.length).equals(SNAPPY_FRAMING)) {
     const from = new ByteReader(bytes)
@@ -103,15 +84,27 @@ function fromSnappy(bytes: Buffer): Buffer {
     from.skip(SNAPPY_FRAMING.length + 8)
     while (from.left > 0) blocks.push(from.take(from.int(4)))
   } else blocks.push(bytes)
+  return blocks
+}
+
+function fromSnappy(bytes: Buffer): Buffer {
+  const blocks = snappyBlocksOf(bytes)
   if (blocks.reduce((sum, block) => sum + new ByteReader(block).uvarint(), 0) > INFLATED_BYTES_MAX) throw tooLarge()
   return Buffer.concat(blocks.map((block) => uncompress(block)))
 }
 
+interface Lz4Frame {
+  /** The position at which the frame ends. */
+  readonly end: number
+  readonly hasIndependentBlocks: boolean
+  readonly hasEmptyBlock: boolean
+}
+
 /**
- * Returns the position at which the LZ4 frame ends. The LZ4 library has no output limit, so this also computes an upper
+ * Reads the headers of an LZ4 frame and of its blocks. The LZ4 library has no output limit, so this also computes an upper
  * bound from the frame's block headers, and throws if that is too high. One compressed byte expands to at most 255 bytes.
  */
-function lz4FrameEnd(bytes: Buffer): number {
+export function readLz4Frame(bytes: Buffer): Lz4Frame {
   const from = new ByteReader(bytes)
   const word = () => bytes.readUInt32LE(from.skip(4))
   if (word() !== LZ4_MAGIC) throw new Error('it is no LZ4 frame')
@@ -119,18 +112,19 @@ function lz4FrameEnd(bytes: Buffer): number {
   const [hasBlockChecksums, hasSize, hasChecksum, hasDictionary] = [0x10, 8, 4, 1].map((bit) => (flags & bit) !== 0)
   if (hasSize && word() + 2 ** 32 * word() > INFLATED_BYTES_MAX) throw tooLarge()
   from.skip(hasDictionary ? 5 : 1)
-  let most = 0
+  let [most, hasEmptyBlock] = [0, false]
   for (let header = word(); header !== 0; header = word()) {
     const size = header % 2 ** 31
+    hasEmptyBlock ||= size === 0
     from.skip(size + (hasBlockChecksums ? 4 : 0))
     most += size < header ? size : Math.min(blockBytesMax, 255 * size)
   }
   if (most > INFLATED_BYTES_MAX + blockBytesMax) throw tooLarge()
-  return from.at + (hasChecksum ? 4 : 0)
+  return { end: from.at + (hasChecksum ? 4 : 0), hasIndependentBlocks: (flags & 0x20) !== 0, hasEmptyBlock }
 }
 
 function fromLz4(bytes: Buffer): Buffer {
-  const frame = bytes.subarray(0, lz4FrameEnd(bytes))
+  const frame = bytes.subarray(0, readLz4Frame(bytes).end)
   lz4 ??= createRequire(import.meta.url)('lz4-napi') as typeof Lz4
   const inflated = lz4.decompressFrameSync(frame)
   if (inflated.length > INFLATED_BYTES_MAX) throw tooLarge()
@@ -138,22 +132,10 @@ function fromLz4(bytes: Buffer): Buffer {
 }
 
 /** Throws unless the bytes are Zstandard frames that fzstd can decompress with a bounded amount of work. */
-function checkZstdFrames(bytes: Buffer): void {
+export function checkZstdFrames(bytes: Buffer): void {
   let moved = 0
   for (const from = new ByteReader(bytes); from.left > 0; ) moved += readZstdFrame(from).movedBytes
   if (moved > ZSTD_MOVED_BYTES_MAX) throw tooLarge()
-}
-
-/**
- * Node's own Zstandard accepts frames that exceed the limits of the fallback library. That library in turn ignores a
- * frame's checksum, content size and dictionary id, all of which consumers check. Throws if a limit is exceeded.
- */
-function isPortableZstd(bytes: Buffer, inflatedBytes: number): boolean {
-  checkZstdFrames(bytes)
-  const from = new ByteReader(bytes)
-  const { contentBytes = inflatedBytes, hasChecksum, hasDictionary } = readZstdFrame(from)
-  const isVerified = contentBytes === inflatedBytes && (!hasChecksum || nativeZstd !== undefined)
-  return from.left === 0 && !hasDictionary && isVerified
 }
 
 function fromZstd(bytes: Buffer): Buffer {
@@ -178,7 +160,7 @@ interface ZstdFrame {
 }
 
 /** Reads the headers of one Zstandard frame and of its blocks, and skips their contents. */
-function readZstdFrame(from: ByteReader): ZstdFrame {
+export function readZstdFrame(from: ByteReader): ZstdFrame {
   const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
   if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')
   const flags = number(1)

@@ -20,12 +20,16 @@ export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 
 
 /** The byte positions of the header's fields that are read or written one by one. */
 export const Field = {
+  size: 8,
   leaderEpoch: 12,
+  magic: 16,
   checksum: 17,
   attributes: 21,
+  lastOffsetDelta: 23,
   firstTimestamp: 27,
   latestTimestamp: 35,
   producer: 43,
+  sequence: 53,
   count: 57,
 } as const
 

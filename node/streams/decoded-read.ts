@@ -18,7 +18,7 @@ export interface DecodedRead {
 }
 
 /**
- * Like `SegmentReader.read`, but replaces each stored batch with one range for each run of messages that share a key.
+ * Like `SegmentReader.read`, but replaces each stored batch with one range for each series of messages that share a key.
  * Such ranges begin at `offset` at the earliest, and the result may end inside a batch.
  */
 export async function readDecoded(reader: Pick<SegmentReader, 'read'>, wanted: DecodedRead): Promise<SegmentRead> {

@@ -171,12 +171,12 @@ describe('Fetch', () => {
     expect(responses[0]!.partitions.map(({ records }) => records!.length)).toEqual([1_070, 0])
   })
 
-  it('returns stored batches whole, and the first one whatever its size', async () => {
+  it('returns stored batches whole, and the first one even beyond the limit of its partition', async () => {
     const { client, topic } = await topicWith({}, 2)
     for (const partition of [0, 0, 0, 1]) await client.produce(topic, Array(10).fill('x'.repeat(1_000)), { partition })
     expect((await client.fetch(topic, 0, { partitionMaxBytes: 25_000 })).records).toHaveLength(20)
-    const partitions = [0, 1].map((partition) => ({ partition, partitionMaxBytes: 2 ** 20 }))
-    const { responses } = await client.call('Fetch', { maxBytes: 1, topics: [{ topic, partitions }] })
+    const partitions = [0, 1].map((partition) => ({ partition, partitionMaxBytes: 1 }))
+    const { responses } = await client.call('Fetch', { topics: [{ topic, partitions }] })
     expect(responses[0]!.partitions.map(({ records }) => records!.length)).toEqual([10_151, 0])
   })
 

@@ -111,6 +111,15 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
     expect(await fetched(3)).toEqual([[0, 1, 0, 1], upTo(40, 3).filter((offset) => offset !== 25)])
   })
 
+  it('a batch that exceeds the limit of the whole response is sent in parts', async () => {
+    const { kafka, sdk, topic } = await setUp()
+    await kafka.produce(topic, recordsOf(100))
+    await settle(sdk, topic)
+    const partitions = [{ fetchOffset: 0, partitionMaxBytes: 2 ** 20 }]
+    const { responses } = await kafka.call('Fetch', { maxBytes: 2_000, topics: [{ topic, partitions }] })
+    expect(Math.ceil(responses[0]!.partitions[0]!.records!.length / 200)).toBe(10)
+  })
+
   it('a client with a version of Fetch before 10 gets zstd uncompressed', async () => {
     const { kafka, sdk, topic } = await setUp()
     for (const [, codec, compress] of COMPRESSORS) await kafka.produce(topic, recordsOf(2), { codec, compress })
@@ -176,6 +185,12 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
 })
 
 describe('a batch is converted to single messages', () => {
+  const EMPTY_LZ4_BLOCK_AND_END = Buffer.of(0, 0, 0, 0x80, 0, 0, 0, 0)
+  /** A snappy block that states the length of `stated`, which must be 128 to 16,383, and has the parts as a literal. */
+  const snappyLiteral = (stated: Buffer, ...parts: Buffer[]) => {
+    const last = Buffer.concat(parts).length - 1
+    return [Buffer.of(stated.length | 0x80, stated.length >> 7, 61 << 2, last, last >> 8), ...parts]
+  }
   const patched = (at: number, byte: number) => {
     const batch = batchOf(['a', 'b', 'c', 'd'].map((value) => ({ value, timestamp: 5 })))
     batch[at] = byte
@@ -199,7 +214,20 @@ describe('a batch is converted to single messages', () => {
 
   it.each([
     ['two gzip members', 1, (bytes: Buffer) => [gzipSync(bytes.subarray(0, 9)), gzipSync(bytes.subarray(9))]],
+    ['an empty first gzip member', 1, (bytes: Buffer) => [gzipSync(''), gzipSync(bytes)]],
+    [
+      'bytes after its gzip member',
+      1,
+      (bytes: Buffer) => [gzipSync(bytes), Buffer.of(0), gzipSync(bytes).subarray(-4)],
+    ],
+    [
+      'a snappy block with fewer bytes than it states',
+      2,
+      (bytes: Buffer) => snappyLiteral(bytes, bytes.subarray(0, -1)),
+    ],
+    ['a snappy block with more bytes than it states', 2, (bytes: Buffer) => snappyLiteral(bytes, bytes, Buffer.of(7))],
     ['bytes after its LZ4 frame', 3, (bytes: Buffer) => [compressFrameSync(bytes), Buffer.of(0)]],
+    ['an empty LZ4 block', 3, (bytes: Buffer) => [compressFrameSync(bytes).subarray(0, -4), EMPTY_LZ4_BLOCK_AND_END]],
   ])('if it has %s, which some consumers cannot read', async (_, codec, partsOf) => {
     const { kafka, topic } = await setUp()
     await kafka.produce(topic, recordsOf(3), { codec, compress: (bytes) => Buffer.concat(partsOf(bytes)) })
@@ -220,6 +248,15 @@ describe('a batch is converted to single messages', () => {
     expect([errorCode, (await kafka.fetch(topic, 0)).codecs]).toEqual(
       'zstdDecompressSync' in zlib ? [Code.corruptMessage, []] : [0, [0]],
     )
+  })
+
+  it('if a record has attributes, which clears them', async () => {
+    const { kafka, topic } = await setUp()
+    await kafka.produce(topic, patched(62, 0x80))
+    const { responses } = await kafka.call('Fetch', {
+      topics: [{ topic, partitions: [{ fetchOffset: 0, partitionMaxBytes: 1_000 }] }],
+    })
+    expect(responses[0]!.partitions[0]!.records![62]).toBe(0)
   })
 
   it('if its offset deltas are wrong, which repairs them', async () => {

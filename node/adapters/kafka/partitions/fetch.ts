@@ -14,7 +14,7 @@ import { storedConfigs } from '../topics/settings.ts'
 import { codecsFor } from './consumer-codecs.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
-/** The most bytes of records in one response, unless its first record or stored batch is larger. */
+/** The most bytes of records in one response, unless its first record is larger. */
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
@@ -214,7 +214,7 @@ class PartitionFetch {
   }
 
   async #read(budget: Budget): Promise<void> {
-    // The first record or stored batch of a response is sent whatever its size, so that it cannot block the consumer.
+    // The first record of a response is sent whatever its size, so that it cannot block the consumer.
     const isFirst = budget.used === 0
     const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
     const { partition, partitionMaxBytes } = this.#wanted
@@ -224,6 +224,7 @@ class PartitionFetch {
     const end = this.#isCommitted ? offsets.stable : offsets.next
     const most = Math.min(partitionMaxBytes, batches.size + budget.left)
     const limit = () => (isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
+    let codecs: readonly number[] | undefined = codecsFor(context, storedConfigs(stream.config))
     const visitor: Parameters<typeof visitPage>[2] = {
       page: (messages) => {
         // Preallocate the response's buffer, but not for records that are too large to be added at all.
@@ -238,30 +239,26 @@ class PartitionFetch {
         return isAdded
       },
       batch: (offset, count, batch) => {
-        const isAdded = batches.addStored(offset, batch, limit())
+        // The first batch may exceed the partition's limit, but not that of the response. Some clients reject a larger
+        // response, so they get the records of such a batch in several responses.
+        const isAdded = batches.addStored(offset, batch, Math.min(limit(), budget.bytesMax))
         if (isAdded) [this.#sentEnd, this.#batchBytes] = [offset + count, batch.length]
+        else if (limit() > most) codecs = undefined
         else budget.discarded += batch.length
         return isAdded
       },
     }
-    const codecs = codecsFor(context, storedConfigs(stream.config))
-    const source = {
-      stream: stream.name,
-      streamId: stream.id,
-      partition,
-      end,
-      codecs,
-      withAborted: !this.#isCommitted,
-    }
+    const source = { stream: stream.name, streamId: stream.id, partition, end, withAborted: !this.#isCommitted }
     while (this.#offset < end && !this.isFull) {
       const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
-      // A stored batch is read whole. So stop if the next one probably does not fit, since the last one would not.
+      // A stored batch is read whole. So stop if another batch of the previous one's size would not fit.
       const page =
         bytesMax > 0 && bytesMax >= this.#batchBytes
-          ? await visitPage(context, { ...source, offset: this.#offset, bytesMax }, visitor)
+          ? await visitPage(context, { ...source, offset: this.#offset, bytesMax, codecs }, visitor)
           : undefined
       this.#offset = page?.offset ?? this.#offset
-      this.isFull = page?.isStopped ?? true
+      // A page that has stopped at a first batch that is too large is read again, as single records.
+      this.isFull = page === undefined || (page.isStopped && limit() === most)
     }
     if (this.isFull || this.#sentEnd >= this.#offset) return
     // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.

@@ -3,11 +3,12 @@ import { crc32c } from '@node-rs/crc32'
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { ByteReader } from '../../../record-batches/bytes.ts'
-import { CompressionError, decompress, isPortable } from '../../../record-batches/compression.ts'
+import { CompressionError, decompress } from '../../../record-batches/compression.ts'
 import {
   Attribute,
   BATCH_HEADER_BYTES,
   CHECKSUM_END,
+  Field,
   isTimestamp,
   MAGIC,
   type ProducedRecord,
@@ -15,6 +16,7 @@ import {
   SIZE_END,
 } from '../../../record-batches/format.ts'
 import { MESSAGE_BYTES } from '../../../record-batches/message.ts'
+import { decompressIfPortable } from '../../../record-batches/portability.ts'
 import { Code, KafkaError } from '../errors.ts'
 import { normalizeHeader, summarizeRecords } from './stored-form.ts'
 
@@ -62,16 +64,17 @@ export class BatchReader {
   /** Parses and validates the batch header. Throws KafkaError. */
   constructor(bytes: Buffer, bytesMax: number) {
     if (bytes.length < BATCH_HEADER_BYTES) throw invalid('there is no whole record batch')
-    const size = SIZE_END + bytes.readInt32BE(8)
-    if (bytes[16]! > MAGIC) throw corrupt(`there is no magic ${bytes[16]}`)
-    if (bytes[16] !== MAGIC) throw invalid(`only record batches with magic ${MAGIC} are supported`)
+    const size = SIZE_END + bytes.readInt32BE(Field.size)
+    if (bytes[Field.magic]! > MAGIC) throw corrupt(`there is no magic ${bytes[Field.magic]}`)
+    if (bytes[Field.magic] !== MAGIC) throw invalid(`only record batches with magic ${MAGIC} are supported`)
     if (size < BATCH_HEADER_BYTES) throw corrupt('the batch is smaller than its header')
     if (size !== bytes.length) throw invalid('a partition must have exactly one record batch')
     if (bytes.readBigInt64BE(0) !== 0n) throw invalid('the first offset of a batch must be 0')
     if (size > bytesMax) {
       throw new KafkaError(Code.messageTooLarge, `the batch has ${size} bytes, and max.message.bytes is ${bytesMax}`)
     }
-    if (bytes.readUInt32BE(17) !== crc32c(bytes.subarray(CHECKSUM_END))) throw corrupt('the batch has a wrong checksum')
+    if (bytes.readUInt32BE(Field.checksum) !== crc32c(bytes.subarray(CHECKSUM_END)))
+      throw corrupt('the batch has a wrong checksum')
     const from = new ByteReader(bytes)
     from.skip(CHECKSUM_END)
     const [attributes, lastDelta, firstTimestampMs] = [from.int(2), from.int(4), from.int64(), from.int64()]
@@ -102,10 +105,9 @@ export class BatchReader {
    * converted to single messages instead. Throws KafkaError if it cannot be decompressed.
    */
   toStored(): StorableBatch | undefined {
-    const inflated = this.#decompress()
+    const inflated = decompressIfPortable(this.codec, this.#records)
     this.#inflated = inflated
-    if (inflated.length > STORED_RECORDS_BYTES_MAX || !isPortable(this.codec, this.#records, inflated.length))
-      return undefined
+    if (inflated === undefined || inflated.length > STORED_RECORDS_BYTES_MAX) return undefined
     const summary = summarizeRecords(inflated, this.count)
     if (summary === undefined || summary.headers > HEADERS_MAX) return undefined
     const [earliestMs, latestMs] = [this.#firstTimestampMs + summary.earliest, this.#firstTimestampMs + summary.latest]

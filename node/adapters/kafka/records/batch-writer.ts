@@ -9,6 +9,7 @@ import {
   Attribute,
   BATCH_HEADER_BYTES,
   CHECKSUM_END,
+  Field,
   type KafkaRecord,
   MAGIC,
   SIZE_END,
@@ -135,16 +136,16 @@ export class BatchWriter {
     // The fill leaves the header's leader epoch, producer and sequence at -1 (none). A batch of control records must
     // have a producer, so it gets the id 0 and the epoch 0.
     bytes.fill(0xff, 0, BATCH_HEADER_BYTES)
-    if (attributes & Attribute.control) bytes.fill(0, 43, 53)
+    if (attributes & Attribute.control) bytes.fill(0, Field.producer, Field.sequence)
     writeInt64(bytes, 0, firstOffset)
-    bytes.writeInt32BE(bytes.length - SIZE_END, 8)
-    bytes[16] = MAGIC
-    bytes.writeInt16BE(attributes, 21)
-    bytes.writeInt32BE(lastOffset - firstOffset, 23)
-    writeInt64(bytes, 27, firstMs)
-    writeInt64(bytes, 35, latestMs)
-    bytes.writeInt32BE(count, 57)
-    bytes.writeUInt32BE(crc32c(bytes.subarray(CHECKSUM_END)), 17)
+    bytes.writeInt32BE(bytes.length - SIZE_END, Field.size)
+    bytes[Field.magic] = MAGIC
+    bytes.writeInt16BE(attributes, Field.attributes)
+    bytes.writeInt32BE(lastOffset - firstOffset, Field.lastOffsetDelta)
+    writeInt64(bytes, Field.firstTimestamp, firstMs)
+    writeInt64(bytes, Field.latestTimestamp, latestMs)
+    bytes.writeInt32BE(count, Field.count)
+    bytes.writeUInt32BE(crc32c(bytes.subarray(CHECKSUM_END)), Field.checksum)
   }
 }
 

@@ -28,8 +28,8 @@ export function summarizeRecords(bytes: Uint8Array, count: number): RecordsSumma
   let [earliest, latest, headers] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 0]
   for (let number = 0; number < count; number++) {
     const end = from.varint(INT_BYTES_MAX) + from.at
-    // Skip the attributes of the record.
-    from.at++
+    // The attributes of a record are unused, and some consumers read them as a varint.
+    if (bytes[from.at++] !== 0) return undefined
     const delta = from.varint(TIMESTAMP_BYTES_MAX)
     if (from.varint(INT_BYTES_MAX) !== number || !from.skipField(-1) || !from.skipField(-1)) return undefined
     const ownHeaders = from.varint(INT_BYTES_MAX)
@@ -43,7 +43,7 @@ export function summarizeRecords(bytes: Uint8Array, count: number): RecordsSumma
 }
 
 /**
- * Rewrites the batch's header in place, so that it is valid for consumers but for its first offset. The node itself
+ * Rewrites the batch's header in place, so that a Fetch only has to set its first offset. The node itself
  * recognizes duplicates and leaves out aborted records, so the batch loses its producer and its transactional flag. The
  * latest timestamp is set because some producers leave it out.
  */

@@ -1,0 +1,100 @@
+/**
+ * Finds out whether every node and every consumer can decompress the records of a batch. The libraries that a node uses
+ * accept data on which other libraries fail, and a consumer cannot get past a stored batch that it cannot read.
+ */
+import zlib from 'node:zlib'
+import { crc32 } from '../base/checksum.ts'
+import { ByteReader } from './bytes.ts'
+import {
+  Codec,
+  checkZstdFrames,
+  decompress,
+  INFLATED_BYTES_MAX,
+  nativeZstd,
+  readLz4Frame,
+  readZstdFrame,
+  SNAPPY_FRAMING,
+  snappyBlocksOf,
+} from './compression.ts'
+
+/** The start of a gzip member with deflate and without optional fields, and the sizes of its header and trailer. */
+const GZIP_START = 0x1f8b0800
+const GZIP_HEADER_BYTES = 10
+const GZIP_TRAILER_BYTES = 8
+/** The two version numbers that follow the magic bytes of Java's snappy framing. */
+const SNAPPY_VERSIONS = 0x1_0000_0001n
+
+/** Returns the decompressed records, or undefined if they are corrupt or some library may not read them. */
+export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | undefined {
+  try {
+    if (codec === Codec.gzip) return fromOneGzipMember(bytes)
+    if (codec === Codec.zstd) return fromOneZstdFrame(bytes)
+    if (codec === Codec.snappy && !isExactSnappy(bytes)) return undefined
+    if (codec === Codec.lz4 && !isPlainLz4(bytes)) return undefined
+    return decompress(codec, bytes)
+  } catch {
+    return undefined
+  }
+}
+
+/** Node reads any number of members, and ignores zeros after them. Some clients read only the first member. */
+function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
+  if (bytes.readUInt32BE(0) !== GZIP_START) return undefined
+  const deflated = bytes.subarray(GZIP_HEADER_BYTES, -GZIP_TRAILER_BYTES)
+  const result = zlib.inflateRawSync(deflated, { info: true, maxOutputLength: INFLATED_BYTES_MAX })
+  const { buffer, engine } = result as unknown as { readonly buffer: Buffer; readonly engine: zlib.Zlib }
+  const [checksum, size] = [bytes.readUInt32LE(bytes.length - 8), bytes.readUInt32LE(bytes.length - 4)]
+  const isExact = engine.bytesWritten === deflated.length && size === buffer.length && checksum === crc32(buffer)
+  return isExact ? buffer : undefined
+}
+
+/**
+ * Node's own Zstandard accepts frames that exceed the limits of the fallback library. That library in turn ignores a
+ * frame's checksum, content size and dictionary id, all of which consumers check.
+ */
+function fromOneZstdFrame(bytes: Buffer): Buffer | undefined {
+  checkZstdFrames(bytes)
+  const from = new ByteReader(bytes)
+  const { contentBytes, hasChecksum, hasDictionary } = readZstdFrame(from)
+  if (from.left > 0 || hasDictionary || (hasChecksum && nativeZstd === undefined)) return undefined
+  const inflated = decompress(Codec.zstd, bytes)
+  return (contentBytes ?? inflated.length) === inflated.length ? inflated : undefined
+}
+
+/**
+ * Kafka's Java client reads no frame whose blocks depend on each other. Other clients reject bytes after the frame. The
+ * node's library stops at an empty block, so it would not check the later ones.
+ */
+function isPlainLz4(bytes: Buffer): boolean {
+  const { end, hasIndependentBlocks, hasEmptyBlock } = readLz4Frame(bytes)
+  return end === bytes.length && hasIndependentBlocks && !hasEmptyBlock
+}
+
+/** The node's library pads or cuts a block that does not have its stated length. Other libraries reject it. */
+function isExactSnappy(bytes: Buffer): boolean {
+  const blocks = snappyBlocksOf(bytes)
+  if (blocks[0] !== bytes && bytes.readBigUInt64BE(SNAPPY_FRAMING.length) !== SNAPPY_VERSIONS) return false
+  return blocks.every(hasStatedLength)
+}
+
+/** Adds up the lengths of a snappy block's elements. The low two bits of an element's tag byte give its type. */
+function hasStatedLength(block: Buffer): boolean {
+  const from = new ByteReader(block)
+  const stated = from.uvarint()
+  let [at, length] = [from.at, 0]
+  while (at < block.length) {
+    const [type, high] = [block[at]! & 3, block[at++]! >> 2]
+    if (type === 0) {
+      // A long literal has its length in the next one to four bytes.
+      const lengthBytes = Math.max(0, high - 59)
+      const literalBytes = 1 + (lengthBytes === 0 ? high : block.readUIntLE(at, lengthBytes))
+      length += literalBytes
+      at += lengthBytes + literalBytes
+    } else {
+      // A copy has an offset of one, two or four bytes.
+      length += type === 1 ? 4 + (high & 7) : 1 + high
+      at += 1 << (type - 1)
+    }
+  }
+  return at === block.length && length === stated && stated > 0
+}
