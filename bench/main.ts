@@ -116,10 +116,11 @@ async function measureMeshmq(options: BenchOptions, stopped: AbortSignal, rows: 
       for await (const row of measureRows(workload, options, stopped)) {
         report(row)
         own.push(row)
+        rows.push(row)
+        writeJson(options, rows)
       }
     } finally {
       process.stdout.write(formatRows(own.filter(({ runs }) => runs.length > 0)))
-      rows.push(...own)
     }
   }
 }
@@ -154,12 +155,15 @@ async function measure(options: BenchOptions): Promise<Row[]> {
   } finally {
     const warning = stolenTimeWarning(before, machineTime())
     if (warning !== undefined) process.stderr.write(`bench: ${warning}\n`)
-    if (options.jsonFile !== undefined) {
-      const result = { machine: describeMachine(), options, rows }
-      writeFileSync(path.resolve(options.jsonFile), `${JSON.stringify(result, undefined, 2)}\n`)
-    }
+    writeJson(options, rows)
   }
   return rows
+}
+
+function writeJson(options: BenchOptions, rows: readonly Row[]): void {
+  if (options.jsonFile === undefined) return
+  const result = { machine: describeMachine(), options, rows }
+  writeFileSync(path.resolve(options.jsonFile), `${JSON.stringify(result, undefined, 2)}\n`)
 }
 
 function messageOf(error: unknown): string {

@@ -130,14 +130,16 @@ export interface BenchOptions {
   readonly features: readonly FeatureName[]
   /** Brokers that run the same workloads, interleaved with meshmq. */
   readonly peers: readonly ContenderName[]
-  /** `kafka`, `sqs` and `redis`: only the loads whose names contain one of these texts run. Empty: all. */
+  /** `kafka`, `sqs` and `redis`: only the loads run whose names, without commas, contain one of these texts. Empty: all. */
   readonly only: readonly string[]
   /** The built checkout whose nodes and SDK are measured. Undefined: this one. */
   readonly build?: string | undefined
   /** All brokers stay up, and each gets this many time slices in a run. Undefined: one runs after the other. */
   readonly slices: number | undefined
-  /** The directory of the peers' executables, if they are not in the PATH. */
-  readonly programs: string | undefined
+  /** In a comparison, each broker is started once and stays up for all runs of all rows. */
+  readonly reuse: boolean
+  /** The directories of the peers' jars, and of their executables if those are not in the PATH. */
+  readonly programs: readonly string[]
   /** meshmq is used through amqplib, too. */
   readonly amqp: boolean
   /** meshmq is used through ioredis, like Redis. */
@@ -205,15 +207,16 @@ Other brokers (${sharedNames.join(', ')}):
   --peers=floor     ${floorNames.join(', ')}: a minimal program that only replicates and syncs
   --peers=build:DIR the nodes and the SDK of another built checkout
   --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
-  --programs=DIR    the peers' executables, if they are not in the PATH
+  --reuse           starts each broker once for all rows, and not for each run
+  --programs=DIR,…  the peers' executables, if they are not in the PATH
   --amqp            uses meshmq through amqplib, too
   --redis           uses meshmq through ioredis, like Redis
   --ack-every=100   with amqplib: messages per acknowledgement
 
 Other protocols (${protocolNames.join(', ')}):
   --peers=kafka,elasticmq,redis,build:DIR   servers that take turns with meshmq
-  --programs=DIR    kafka: Kafka's jars; elasticmq: ElasticMQ's jars
-  --only=INCR,lz4   runs only the loads whose names contain one of these texts
+  --programs=DIR,…  kafka: Kafka's jars; elasticmq: ElasticMQ's jars
+  --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
   --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish
@@ -245,7 +248,8 @@ const definitions = {
   only: { type: 'string', default: '' },
   slices: { type: 'string' },
   turns: { type: 'string' },
-  programs: { type: 'string' },
+  reuse: { type: 'boolean', default: false },
+  programs: { type: 'string', default: '' },
   amqp: { type: 'boolean', default: false },
   redis: { type: 'boolean', default: false },
   'ack-every': { type: 'string', default: '100' },
@@ -297,6 +301,8 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     const its = workloadNames.filter((name) => canRun(idle, name))
     throw new Error(`${idle} runs none of these workloads: choose from ${its.join(', ')}`)
   }
+  if (values.reuse && workloads.includes('cold-publish'))
+    throw new Error('cold-publish needs a new cluster for each run: leave out --reuse')
   const features = nonEmptyList('with', values.with).map(featureName)
   // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's
   // name.
@@ -306,7 +312,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     workloads,
     sizes: nonEmptyList('size', values.size).map((text) => integer('size', text)),
     reps: integer('reps', values.reps),
-    warmUpSeconds: integer('warm-up', values['warm-up']),
+    warmUpSeconds: integer('warm-up', values['warm-up'], 0),
     seconds: integer('secs', values.secs),
     messages: values.messages === undefined ? undefined : integer('messages', values.messages),
     window: integer('window', values.window),
@@ -318,7 +324,8 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     only: split(values.only),
     build: values.build,
     slices,
-    programs: values.programs,
+    reuse: values.reuse,
+    programs: split(values.programs),
     amqp,
     redis,
     ackEvery: integer('ack-every', values['ack-every']),

@@ -1,5 +1,5 @@
 /** Finds and starts the peers that are installed on this machine. */
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
 import type { BenchOptions, PeerName } from '../options.ts'
@@ -40,9 +40,16 @@ export function findPeer(name: PeerName, options: BenchOptions): (() => Promise<
   }
 }
 
-/** Searches `folder`, then the PATH, then the sbin directories, which are not in every user's PATH. */
-function findProgram(name: string, folder: string | undefined): string | undefined {
-  const given = folder === undefined ? [] : [folder, path.join(folder, 'bin'), path.join(folder, 'sbin')]
+/** Searches `folders`, then the PATH, then the sbin directories, which are not in every user's PATH. */
+function findProgram(name: string, folders: readonly string[]): string | undefined {
+  const given = folders.flatMap((folder) => [folder, path.join(folder, 'bin'), path.join(folder, 'sbin')])
   const usual = [...(process.env.PATH ?? '').split(path.delimiter), '/usr/sbin', '/usr/local/sbin']
   return [...given, ...usual].map((each) => path.join(each, name)).find((program) => existsSync(program))
+}
+
+/** Returns the first of `folders`, or of their folders `libs`, that has a jar whose name begins with `prefix`. */
+export function findJars(prefix: string, folders: readonly string[]): string | undefined {
+  return folders
+    .flatMap((folder) => [folder, path.join(folder, 'libs')])
+    .find((folder) => existsSync(folder) && readdirSync(folder).some((file) => file.startsWith(prefix)))
 }

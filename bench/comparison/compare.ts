@@ -21,7 +21,7 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
   const contenders = [ownContender(options, stopped)]
   const missing: string[] = []
   for (const name of options.peers.filter((peer) => options.workloads.some((it) => canRun(peer, it)))) {
-    const placed = options.slices === undefined ? options : optionsApart(options, contenders.length)
+    const placed = options.reuse || options.slices !== undefined ? optionsApart(options, contenders.length) : options
     const own = { ...placed, build: buildOf(name) ?? options.build }
     const start = starterOf(name, own)
     if (start === undefined) missing.push(name)
@@ -42,6 +42,7 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
     process.stdout.write(formatComparison(comparisons, meanings, missing))
     for (const { name, brokers } of comparisons)
       rows.push(...brokers.map((broker) => ({ ...broker, name: `${name}, ${broker.name}` })))
+    await Promise.all(contenders.map((contender) => contender.stop()))
   }
 }
 
@@ -70,7 +71,7 @@ function workloadsOf(options: BenchOptions): [WorkloadName, Workload][] {
     .flatMap((name) => sharedWorkloads(name, options).map((workload): [WorkloadName, Workload] => [name, workload]))
 }
 
-/** One run of each broker, each on a new cluster. */
+/** One run of each broker. */
 async function runEach(workload: Workload, entries: readonly Entry[]): Promise<void> {
   for (const { contender, result } of entries) {
     await contender.run(workload, result, async (bench) => addRun(workload, result, await workload.run(bench)))

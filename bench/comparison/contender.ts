@@ -2,7 +2,14 @@
 import type { Broker } from '../brokers/broker.ts'
 import type { BenchOptions } from '../options.ts'
 import { formatFigure } from '../stats/figures.ts'
-import { BrokerBench, type Figures, type Row, runOn, type Workload } from '../workloads/workload.ts'
+import {
+  BrokerBench,
+  type Figures,
+  type Row,
+  removeBroker,
+  runUntilStopped,
+  type Workload,
+} from '../workloads/workload.ts'
 
 export interface Result extends Row {
   readonly runs: Figures[]
@@ -22,6 +29,8 @@ export class Contender {
   readonly #start: () => Promise<Broker>
   readonly #options: BenchOptions
   readonly #stopped: AbortSignal
+  /** Present while a cluster is running. */
+  #bench: BrokerBench | undefined
 
   constructor(name: string, start: () => Promise<Broker>, options: BenchOptions, stopped: AbortSignal) {
     this.name = name
@@ -30,21 +39,32 @@ export class Contender {
     this.#stopped = stopped
   }
 
-  /** Calls `use` with a new cluster. A failure is recorded in `result`, so that the other brokers can continue. */
+  /**
+   * Calls `use` with a new cluster, or under `--reuse` with that of the previous call unless it failed. A failure is
+   * recorded in `result`, so that the other brokers can continue.
+   */
   async run(workload: Workload, result: Result, use: (bench: BrokerBench) => Promise<void>): Promise<void> {
     const problems: string[] = []
     try {
-      const broker = await this.#start()
-      this.meaning = `${broker.version}: ${broker.confirms}`
-      const bench = new BrokerBench(this.#options, broker)
-      await runOn(bench, use, this.#stopped)
-      problems.push(...bench.problems)
+      this.#bench ??= new BrokerBench(this.#options, await this.#start())
+      const bench = this.#bench
+      this.meaning = `${bench.broker.version}: ${bench.broker.confirms}`
+      await runUntilStopped(bench, use, this.#stopped)
+      problems.push(...bench.problems.splice(0))
+      if (!this.#options.reuse) await this.stop()
     } catch (error) {
+      await this.stop()
       this.#stopped.throwIfAborted()
       problems.push(`${workload.name}, ${this.name}: ${error instanceof Error ? error.message : error}`)
     }
     for (const problem of problems) process.stderr.write(`  ! ${problem}\n`)
     result.problems.push(...problems)
+  }
+
+  async stop(): Promise<void> {
+    const bench = this.#bench
+    this.#bench = undefined
+    if (bench !== undefined) await removeBroker(bench.broker)
   }
 }
 

@@ -45,8 +45,13 @@ export function drawPage(rows: readonly (readonly [title: string, diagrams: read
     })
     return `<g transform="translate(0 ${row * rowHeight})">${text(12, 20, title, 'row', 'start')}${panels.join('\n')}</g>`
   })
+  return svg('Curves of rates and CPU time', width, height, body)
+}
+
+/** An SVG document with the styles of this file. */
+export function svg(title: string, width: number, height: number, body: readonly string[]): string {
   const size = `width="${width}" height="${height}" viewBox="0 0 ${width} ${height}"`
-  return `<svg xmlns="http://www.w3.org/2000/svg" ${size}>\n<title>Curves of rates and CPU time</title>\n<style>${style}</style>\n${body.join('\n')}\n</svg>\n`
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${size}>\n<title>${title}</title>\n<style>${style}</style>\n${body.join('\n')}\n</svg>\n`
 }
 
 function drawDiagram({ title, xLabel, points, textOf }: Diagram, colour: string): string {
@@ -81,7 +86,7 @@ function drawDiagram({ title, xLabel, points, textOf }: Diagram, colour: string)
   return parts.join('\n')
 }
 
-function text(x: number, y: number, content: string, kind: string, anchor = 'middle'): string {
+export function text(x: number, y: number, content: string, kind: string, anchor = 'middle'): string {
   const escaped = content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')
   return `<text x="${x}" y="${y}" class="${kind}" text-anchor="${anchor}">${escaped}</text>`
 }

@@ -1,8 +1,8 @@
 /** Runs the programs of Apache Kafka from its jars. */
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import { findJars } from '../brokers/programs.ts'
 import type { Work } from '../protocols/rounds.ts'
 
 const TOOL_TIMEOUT_MS = 600_000
@@ -11,11 +11,9 @@ export class KafkaTools {
   /** The command that starts a class. */
   readonly java: readonly [string, ...string[]]
 
-  /** `folder` has the jars, or is a distribution of Kafka 4.2 or later. */
-  constructor(folder: string | undefined) {
-    const hasJars = (each: string) =>
-      existsSync(each) && readdirSync(each).some((file) => file.startsWith('kafka-tools'))
-    const jars = (folder === undefined ? [] : [folder, path.join(folder, 'libs')]).find(hasJars)
+  /** One of `folders` has the jars, or is a distribution of Kafka 4.2 or later. */
+  constructor(folders: readonly string[]) {
+    const jars = findJars('kafka-tools', folders)
     if (jars === undefined) throw new Error("the workload kafka needs Java, and --programs with Kafka's jars")
     this.java = ['java', '-cp', path.join(jars, '*'), '-Dorg.slf4j.simpleLogger.defaultLogLevel=error']
   }

@@ -1,21 +1,25 @@
 /** `kafka`: Kafka's own tools against meshmq and against Kafka. */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
+import type kafkajs from 'kafkajs'
 import type { BenchOptions } from '../options.ts'
 import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
 import type { Server } from '../protocols/servers.ts'
+import { sleep } from '../stats/figures.ts'
 import { limited, MIB } from '../workloads/byte-limits.ts'
 import { jsonRecord } from './json-records.ts'
 import { startKafka, withAdmin } from './peer.ts'
 import { KafkaTools, type Records } from './tools.ts'
 
-const RECORDS = 2_000_000
+const RECORDS = 1_000_000
 const RUN_BYTES = 400 * MIB
 const LATENCY_RECORDS = 2_000
 const LARGE_BATCHES = ['batch.size=262144', 'linger.ms=10']
 const CODECS = ['lz4', 'zstd']
 /** The producer draws its records from this many bytes of JSON, so that few of them repeat within a batch. */
 const JSON_BYTES = 32 * MIB
+const LEADER_ATTEMPTS = 100
+const LEADER_POLL_MS = 100
 
 /** What a round does with its new topic. */
 interface TopicLoad extends Pick<Records, 'count' | 'size'> {
@@ -37,7 +41,7 @@ export function kafkaWorkload(options: BenchOptions): ProtocolWorkload {
     return { ...produced, fetch: { ...phase, totals: { ...produced.produce.totals, ...phase.totals } } }
   }
   const loads = options.sizes.flatMap((size) => {
-    const count = options.messages ?? limited(RECORDS, RUN_BYTES, size)
+    const count = options.messages ?? limited(RECORDS, Math.min(RUN_BYTES, options.runBytes), size)
     const file = path.join(options.directory, `json-${size}.txt`)
     const lines = Array.from({ length: limited(count, JSON_BYTES, size) }, (_, id) => jsonRecord(id, size))
     writeFileSync(file, lines.join('\n'))
@@ -49,7 +53,8 @@ export function kafkaWorkload(options: BenchOptions): ProtocolWorkload {
         partitions,
       })
       return [
-        { ...named('default producer'), run: produce([]) },
+        // The default producer has about half the rate of the others, so its round has half the records.
+        { ...named('default producer'), count: Math.ceil(count / 2), run: produce([]) },
         { ...named('large batches'), run: produceAndFetch(LARGE_BATCHES) },
         { ...named('Kafka syncs'), run: produce(LARGE_BATCHES), configs: { 'flush.messages': '1' } },
         ...CODECS.map((codec) => ({
@@ -81,10 +86,28 @@ function onNewTopic({ name, size, count, partitions, configs = {}, run }: TopicL
     async round(server, topic) {
       const address = server.addresses[0]!
       const topics = [{ topic, numPartitions: partitions, replicationFactor: 3, configEntries }]
-      await withAdmin(address, (admin) => admin.createTopics({ topics, waitForLeaders: false }))
+      await withAdmin(address, async (admin) => {
+        await admin.createTopics({ topics, waitForLeaders: false })
+        await leadersOf(admin, topic)
+      })
       const phases = await run(server, { address, topic, count, size })
       await withAdmin(address, (admin) => admin.deleteTopics({ topics: [topic] }))
       return phases
     },
+  }
+}
+
+/**
+ * Resolves when the leader of each partition answers. Kafka confirms a new topic before that, and a producer that starts
+ * earlier can stall until its delivery timeout.
+ */
+async function leadersOf(admin: kafkajs.Admin, topic: string): Promise<unknown> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await admin.fetchTopicOffsets(topic)
+    } catch (error) {
+      if (attempt === LEADER_ATTEMPTS) throw error
+    }
+    await sleep(LEADER_POLL_MS)
   }
 }

@@ -41,22 +41,33 @@ export async function measurePhase(server: Server, run: () => Promise<Work>): Pr
   return { ...work, cpuSeconds: cpuSeconds(server.pids) - cpuBefore, logEntries: (await logEntries()) - entriesBefore }
 }
 
-/** Yields a row for each phase of each load and each server, as soon as the load has been measured. */
+/**
+ * Yields a row for each phase of each load and each server, as soon as the load has been measured. A load that fails
+ * gets one row with the problem, and the other loads continue.
+ */
 export async function* measureInRounds(
   { protocol, startPeer, loads }: ProtocolWorkload,
   options: BenchOptions,
   stopped: AbortSignal,
 ): AsyncGenerator<Row> {
-  const chosen = loads.filter(({ name }) => options.only.length === 0 || options.only.some((it) => name.includes(it)))
+  // A text must begin at a word, so that SET does not select HSET.
+  const isChosen = ({ name }: Load) => options.only.some((text) => ` ${name.replaceAll(',', '')}`.includes(` ${text}`))
+  const chosen = options.only.length === 0 ? loads : loads.filter(isChosen)
   if (chosen.length === 0) throw new Error(`--only matches none of: ${loads.map(({ name }) => name).join('; ')}`)
   const servers = new Map<string, Server>()
   try {
     await startServers(protocol, options, startPeer, servers)
     const rounds = new Rounds([...servers.values()], stopped)
     for (const load of chosen) {
-      await rounds.run(load, options.warmUpSeconds)
       const runs: Map<string, Figures[]>[] = []
-      while (runs.length < options.reps) runs.push(await rounds.run(load, options.seconds))
+      try {
+        if (options.warmUpSeconds > 0) await rounds.run(load, options.warmUpSeconds)
+        while (runs.length < options.reps) runs.push(await rounds.run(load, options.seconds))
+      } catch (error) {
+        stopped.throwIfAborted()
+        yield { name: `${protocol} ${load.name} failed`, runs: [], problems: [String(error)] }
+        continue
+      }
       for (const phase of runs[0]!.keys()) {
         const name = [`${protocol} ${load.name}`, phase].filter((part) => part !== '').join(', ')
         for (const [i, server] of [...servers.keys()].entries())

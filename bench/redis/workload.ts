@@ -37,7 +37,7 @@ function writesOf(size: number): Command[] {
     {
       name: `shared HSET, ${size} B`,
       args: (key, i) => ['HSET', key, `field${i % NAMES}`, value],
-      check: (key, count) => [['HLEN', key], Math.min(count, NAMES)],
+      check: (key, count) => [['HGET', key, `field${(count - 1) % NAMES}`], value],
     },
   ]
 }

@@ -13,6 +13,8 @@ export interface ReplayerParams {
   readonly prefetch: number
   /** With it, the stream is read again and again. */
   readonly perSecond?: number
+  /** Before the measurement, the stream is read once, but for at most this long. */
+  readonly warmUpSeconds?: number
 }
 
 export interface ReplayerResult {
@@ -27,8 +29,13 @@ export interface ReplayerResult {
 const PACE_MESSAGES = 500
 
 export async function replayer(params: ReplayerParams, control: RoleControl): Promise<ReplayerResult> {
-  const { server, messages, perSecond } = params
+  const { server, messages, perSecond, warmUpSeconds = 0 } = params
   const client = await openClient(server)
+  if (warmUpSeconds > 0) {
+    const endsAt = performance.now() + warmUpSeconds * 1000
+    let left = messages
+    await client.replay!(params, () => (--left > 0 && performance.now() < endsAt ? undefined : false))
+  }
   control.ready()
   await control.go
   const [cpu, startedAt] = [process.cpuUsage(), performance.now()]

@@ -1,18 +1,17 @@
 /** One process of ElasticMQ, which keeps its messages in memory. */
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
+import { findJars } from '../brokers/programs.ts'
 import { ServerProcess } from '../brokers/server-process.ts'
 import type { Server } from '../protocols/servers.ts'
 import { SqsConnection } from './connection.ts'
 
 const HOST = '127.0.0.1'
 
-/** Takes two ports; the second one is for its statistics. `folder` has the jars, or its folder `libs` has them. */
-export async function startElasticMq(port: number, directory: string, folder: string | undefined): Promise<Server> {
-  const hasJars = (each: string) =>
-    existsSync(each) && readdirSync(each).some((file) => file.startsWith('elasticmq-server'))
-  const jars = (folder === undefined ? [] : [folder, path.join(folder, 'libs')]).find(hasJars)
+/** Takes two ports; the second one is for its statistics. One of `folders` has the jars. */
+export async function startElasticMq(port: number, directory: string, folders: readonly string[]): Promise<Server> {
+  const jars = findJars('elasticmq-server', folders)
   if (jars === undefined) throw new Error("the peer elasticmq needs Java, and --programs with ElasticMQ's jars")
   await refuseUsedPorts({ port, nodes: 2 })
   rmSync(directory, { recursive: true, force: true })

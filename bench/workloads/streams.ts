@@ -33,6 +33,7 @@ async function replayOnce(bench: BrokerBench, size: number): Promise<Figures> {
     ...declared,
     messages,
     prefetch: prefetchFor(bench.options, size),
+    warmUpSeconds: bench.options.warmUpSeconds,
   })
   const { result, nodeCpuSeconds, nodeBytes } = await bench.measure(() => {
     reader.go()

@@ -160,6 +160,24 @@ export async function runOn<B extends BrokerBench, T>(
   run: (bench: B) => Promise<T>,
   stopped: AbortSignal,
 ): Promise<T> {
+  try {
+    return await runUntilStopped(bench, run, stopped)
+  } finally {
+    await removeBroker(bench.broker)
+  }
+}
+
+export async function removeBroker(broker: Broker): Promise<void> {
+  await broker.stop()
+  rmSync(broker.directory, { recursive: true, force: true })
+}
+
+/** Calls `run`, and then ends the roles that it has started. Rejects as soon as the benchmark is stopped. */
+export async function runUntilStopped<B extends BrokerBench, T>(
+  bench: B,
+  run: (bench: B) => Promise<T>,
+  stopped: AbortSignal,
+): Promise<T> {
   let interrupt = () => {}
   const interrupted = new Promise<never>((_, reject) => {
     interrupt = () => reject(stopped.reason)
@@ -171,7 +189,5 @@ export async function runOn<B extends BrokerBench, T>(
   } finally {
     stopped.removeEventListener('abort', interrupt)
     bench.killRoles()
-    await bench.broker.stop()
-    rmSync(bench.broker.directory, { recursive: true, force: true })
   }
 }

@@ -8,8 +8,8 @@ import { parseBenchOptions } from '../../bench/options.ts'
 import type { Workload } from '../../bench/workloads/workload.ts'
 
 /** Runs brokers that only have names. The nth slice of each takes n ms. The event `failing` throws. */
-async function play(names: readonly string[], failing = '', reps = 1) {
-  const options = parseBenchOptions(['--peers=nats', '--slices=3', '--warm-up=1', `--reps=${reps}`], '/data')!
+async function play(names: readonly string[], failing = '', reps = 1, rows = 1, more: readonly string[] = []) {
+  const options = parseBenchOptions(['--peers=nats', '--slices=3', '--warm-up=1', `--reps=${reps}`, ...more], '/data')!
   const events: string[] = []
   const happen = async (event: string) => {
     events.push(event)
@@ -32,7 +32,7 @@ async function play(names: readonly string[], failing = '', reps = 1) {
     const contender = new Contender(name, start, options, new AbortController().signal)
     return { contender, result: { name, runs: [], problems: [] } }
   })
-  await runInterleaved(workload, entries, options)
+  for (let row = 0; row < rows; row++) await runInterleaved(workload, entries, options)
   return { events, results: entries.map(({ result: { runs, problems } }) => [...runs, ...problems]) }
 }
 
@@ -47,6 +47,11 @@ it('the runs of a row share the clusters and the warm-up', async () => {
   expect(events.filter((event) => event.startsWith('start'))).toEqual(['start a', 'start b'])
   const runs = [{ 'p50 ms': 4 }, { 'p50 ms': 7 }]
   expect(results).toEqual([runs, runs])
+})
+
+it('with --reuse, the rows share a cluster unless it has failed', async () => {
+  const { events } = await play(['a', 'b'], 'b4', 1, 2, ['--reuse'])
+  expect(events.filter((event) => /^st/.test(event)).join()).toBe('start a,start b,stop b,start b,stop b')
 })
 
 it.each(['start b', 'b4', 'check b'])(
