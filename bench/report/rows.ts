@@ -1,0 +1,197 @@
+/** The rows of bench/README.md, and the commands that measure them. */
+
+/** One call of `npm run bench`. All chosen rows that have the same command share the call, and so its servers. */
+export interface Command {
+  readonly args: string
+  readonly peers: readonly string[]
+  /** The release that takes part if `--builds` names a checkout of it. */
+  readonly release?: string
+  /** The call is stopped after this time, which is about twice what it needs on two cores. */
+  readonly minutesMax: number
+}
+
+export interface ReportRow {
+  /** The key in figures.json, and the name for `--only`. */
+  readonly id: string
+  readonly label: string
+  readonly command: Command
+  /** The name of the row in the command's output. */
+  readonly name: string
+  /** The load to select with the command's `--only`, if the command has several. */
+  readonly load?: string
+  /** The figure by which brokers are compared. A time is better if it is lower, a rate if it is higher. */
+  readonly compared: string
+}
+
+/** The peers' names on the page. */
+export const peerTitles: Readonly<Record<string, string>> = {
+  kafka: 'Kafka',
+  elasticmq: 'ElasticMQ',
+  nats: 'NATS',
+  rabbitmq: 'RabbitMQ',
+  redis: 'Redis',
+}
+
+const QUEUES = ['nats', 'rabbitmq', 'redis']
+const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], minutesMax: 18 }
+const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], minutesMax: 4 }
+const redis: Command = { args: 'redis --secs=2', peers: ['redis'], release: '0.3.0', minutesMax: 6 }
+const replay: Command = { args: 'replay --size=1024 --backlog=200000', peers: ['redis'], minutesMax: 5 }
+const memory: Command = {
+  args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
+  peers: [],
+  minutesMax: 3,
+}
+const amqp: Command = {
+  args: 'publish,publish-consume --amqp --ack-every=1 --reuse',
+  peers: ['rabbitmq'],
+  minutesMax: 6,
+}
+const throughput: Command = {
+  args: 'publish,publish-consume --warm-up=1 --reuse',
+  peers: QUEUES,
+  release: '0.3.0',
+  minutesMax: 10,
+}
+const publishers: Command = {
+  args: 'publishers --warm-up=4 --slices=4',
+  peers: ['nats', 'redis'],
+  release: '0.3.0',
+  minutesMax: 3,
+}
+const requests: Command = {
+  args: 'request-reply --warm-up=3 --slices=4 --reuse',
+  peers: ['nats', 'redis'],
+  release: '0.2.0',
+  minutesMax: 6,
+}
+const latency: Command = {
+  args: 'publish-latency --warm-up=8 --slices=4',
+  peers: QUEUES,
+  release: '0.3.0',
+  minutesMax: 4,
+}
+/** Each run needs a new cluster, and RabbitMQ takes too long to start. */
+const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], minutesMax: 3 }
+const failover: Command = { args: 'failover --after=3', peers: [], minutesMax: 3 }
+
+/** These come before the arguments of each command, which may override them. */
+export const COMMON_ARGS = '--size=128 --reps=3 --warm-up=2 --secs=3'
+
+function row(id: string, label: string, command: Command, name: string, compared = 'msgs/s'): ReportRow {
+  return { id, label, command, name, compared }
+}
+
+/** A row of a workload that uses another broker's protocol. */
+function loadRow(id: string, label: string, command: Command, load: string, phase?: string): ReportRow {
+  const name = `${command.args.split(' ')[0]} ${load}${phase === undefined ? '' : `, ${phase}`}`
+  return { id, label, command, name, load: load.replaceAll(',', ''), compared: 'per second' }
+}
+
+function kafkaRowsOf(id: string, label: string, load: string): ReportRow[] {
+  return [
+    loadRow(`kafka-${id}-produce`, `Produce ${label}`, kafka, load, 'produce'),
+    loadRow(`kafka-${id}-fetch`, `Fetch ${label}`, kafka, load, 'fetch'),
+  ]
+}
+
+const kafkaLoads = [
+  kafkaRowsOf('lz4', 'JSON, lz4', 'JSON with lz4, 1024 B, 1 partitions'),
+  kafkaRowsOf('zstd', 'JSON, zstd', 'JSON with zstd, 1024 B, 1 partitions'),
+  kafkaRowsOf('128', '128 B', 'large batches, 128 B, 1 partitions'),
+  kafkaRowsOf('1k', '1 KiB', 'large batches, 1024 B, 1 partitions'),
+  kafkaRowsOf('partitions', '1 KiB, 12 partitions', 'large batches, 1024 B, 12 partitions'),
+]
+
+const kafkaRows = [
+  ...kafkaLoads.map(([produce]) => produce!),
+  loadRow('kafka-default-128', 'Default producer, 128 B', kafka, 'default producer, 128 B, 1 partitions', 'produce'),
+  loadRow('kafka-default-1k', 'Default producer, 1 KiB', kafka, 'default producer, 1024 B, 1 partitions', 'produce'),
+  ...kafkaLoads.map(([, fetch]) => fetch!),
+]
+
+const SQS_CALLS = ['Send', 'Receive', 'Delete']
+const sqsRows = [
+  ...SQS_CALLS.map((call) => {
+    const phase = call.toLowerCase()
+    return loadRow(`sqs-single-${phase}`, call, sqs, '128 B, singly with 64 in flight', phase)
+  }),
+  ...SQS_CALLS.map((call) => {
+    const phase = call.toLowerCase()
+    return loadRow(`sqs-batch-${phase}`, `${call}, batches`, sqs, '128 B, batches of 10 with 64 in flight', phase)
+  }),
+  loadRow('sqs-empty', 'Empty receive', sqs, 'empty queue with 64 in flight', 'receive'),
+]
+
+const redisRows = [
+  ...[
+    ['SET', 'SET, 128 B'],
+    ['XADD', 'XADD, 128 B'],
+    ['INCR', 'shared INCR'],
+  ].flatMap(([name, load]) => [
+    loadRow(`redis-${name!.toLowerCase()}-1`, `${name}, one node`, redis, `${load}, one node`),
+    loadRow(`redis-${name!.toLowerCase()}-3`, `${name}, three nodes`, redis, `${load}, three nodes`),
+  ]),
+  loadRow('redis-empty', 'Empty RPOP', redis, 'empty RPOP, one node'),
+]
+
+const PUBLISH = 'publish 128 B, 1000 in flight'
+const CONSUME = 'publish-consume 128 B, 1000 in flight'
+const amqpRows = [
+  row('amqp-publish', 'Publish', amqp, PUBLISH),
+  row('amqp-consume', 'Publish and consume', amqp, CONSUME),
+]
+
+const request = (inFlight: number, distance: string) => `request-reply 128 B, ${inFlight} in flight, ${distance}`
+const sdkRows = [
+  row('sdk-publish-window', 'Publish', throughput, PUBLISH),
+  row('sdk-consume', 'Publish and consume', throughput, CONSUME),
+  row('sdk-publishers', '64 publishers', publishers, 'publishers 128 B, 64 in flight'),
+  row('sdk-requests-1', 'Requests, one node', requests, request(64, 'same node'), 'requests/s'),
+  row('sdk-requests-2', 'Requests, two nodes', requests, request(64, 'two nodes'), 'requests/s'),
+  row('sdk-replay', 'Replay, 1 KiB', replay, 'replay 1024 B'),
+]
+
+const latencyRows = [
+  row('latency-warm', 'Publish, warm', latency, 'publish-latency 128 B, 1 in flight', 'p50 ms'),
+  row('latency-cold', 'Publish, cold', cold, 'cold-publish 128 B, the first 3000', 'p50 ms'),
+  row('latency-request-1', 'Request, one node', requests, request(1, 'same node'), 'p50 ms'),
+  row('latency-request-2', 'Request, two nodes', requests, request(1, 'two nodes'), 'p50 ms'),
+]
+
+const memoryRows = [
+  row('memory-128', '128 B', memory, 'memory, publish-consume 128 B, 500 in flight', 'peak MB'),
+  row('memory-1k', '1 KiB', memory, 'memory, publish-consume 1024 B, 500 in flight', 'peak MB'),
+  row('memory-64k', '64 KiB', memory, 'memory, publish-consume 65536 B, 500 in flight', 'peak MB'),
+]
+
+const failoverRows = [row('failover', 'Leader killed', failover, 'failover 128 B, 100 in flight', 'stall ms')]
+
+export const groups = {
+  kafka: kafkaRows,
+  sqs: sqsRows,
+  redis: redisRows,
+  amqp: amqpRows,
+  sdk: sdkRows,
+  latency: latencyRows,
+  memory: memoryRows,
+  failover: failoverRows,
+}
+
+export const reportRows: readonly ReportRow[] = Object.values(groups).flat()
+
+/** The order of measuring. If time runs out, the last ones are missing. */
+export const commands: readonly Command[] = [
+  kafka,
+  sqs,
+  redis,
+  replay,
+  memory,
+  amqp,
+  throughput,
+  publishers,
+  requests,
+  latency,
+  failover,
+  cold,
+]

@@ -1,0 +1,75 @@
+/** Writes the tables of bench/README.md, each between `<!-- table NAME -->` and `<!-- end -->`. */
+import { formatFigure, formatRuns, median, tableLine } from '../stats/figures.ts'
+import { type Results, valuesOf } from './results.ts'
+import { groups, peerTitles, type ReportRow } from './rows.ts'
+
+type Column = readonly [title: string, cell: (row: ReportRow) => string]
+
+const CPU = 'node CPU s/M'
+
+/** Returns the page with new tables. Throws if a marker names no table. */
+export function fillTables(page: string, results: Results): string {
+  const tables = tablesOf(results)
+  return page.replaceAll(/(<!-- table (\S+) -->\n).*?(?=<!-- end -->)/gs, (_, marker: string, name: string) => {
+    if (tables[name] === undefined) throw new Error(`there is no table '${name}': choose from ${Object.keys(tables)}`)
+    return `${marker}\n${tables[name]}\n`
+  })
+}
+
+function tablesOf(results: Results): Record<string, string> {
+  const titleOf = (broker: string) => peerTitles[broker] ?? broker
+  const brokersIn = (rows: readonly ReportRow[]) => {
+    const peers = Object.keys(peerTitles).filter((peer) => rows.some(({ command }) => command.peers.includes(peer)))
+    return ['meshmq', ...peers]
+  }
+  const runs = (title: string, broker: string, figure?: string): Column => [
+    title,
+    (row) => formatRuns(valuesOf(results, row, broker, figure ?? row.compared)),
+  ]
+  const medians = (title: string, broker: string, figure: string): Column => [
+    title,
+    (row) => formatFigure(median(valuesOf(results, row, broker, figure))),
+  ]
+  const compared = (rows: readonly ReportRow[]) => brokersIn(rows).map((broker) => runs(titleOf(broker), broker))
+  const cpu = (rows: readonly ReportRow[], prefix = '') =>
+    brokersIn(rows).map((broker) => medians(prefix + titleOf(broker), broker, CPU))
+  const withCpu = (title: string, rows: readonly ReportRow[]) =>
+    table(title, rows, [...compared(rows), ...cpu(rows, 'CPU, ')])
+  const compressed = groups.kafka.filter(({ label }) => label.includes('JSON'))
+  const bytes = (broker: string): Column[] => [
+    medians(`Stored, ${titleOf(broker)}`, broker, 'stored B'),
+    medians(`Network, ${titleOf(broker)}`, broker, 'network B'),
+  ]
+  // A fetch repeats the stored bytes of its produce.
+  const onceStored = ([title, cell]: Column): Column => [
+    title,
+    (row) => (title.startsWith('Stored') && row.id.endsWith('fetch') ? '' : cell(row)),
+  ]
+  return {
+    kafka: withCpu('Records per second', groups.kafka),
+    'kafka-bytes': table('Bytes per record', compressed, brokersIn(compressed).flatMap(bytes).map(onceStored)),
+    sqs: withCpu('Messages per second', groups.sqs),
+    redis: withCpu('Commands per second', groups.redis),
+    amqp: withCpu('Messages per second', groups.amqp),
+    sdk: table('Per second', groups.sdk, compared(groups.sdk)),
+    'sdk-cpu': table('CPU seconds per million', groups.sdk, cpu(groups.sdk)),
+    latency: table('Median latency, ms', groups.latency, compared(groups.latency)),
+    memory: table('Message size', groups.memory, [
+      runs('Messages per second', 'meshmq', 'msgs/s'),
+      runs('Before, MB', 'meshmq', 'fresh MB'),
+      runs('Peak, MB', 'meshmq'),
+    ]),
+    failover: table('', groups.failover, [
+      runs('Longest pause, ms', 'meshmq'),
+      medians('Confirmed messages', 'meshmq', 'confirmed'),
+      runs('Lost', 'meshmq', 'missing'),
+      runs('Stored twice', 'meshmq', 'stored twice'),
+    ]),
+  }
+}
+
+function table(corner: string, rows: readonly ReportRow[], columns: readonly Column[]): string {
+  const head = tableLine([corner, ...columns.map(([title]) => title)])
+  const lines = rows.map((row) => tableLine([row.label, ...columns.map(([, cell]) => cell(row))]))
+  return `${head}|---|${'--:|'.repeat(columns.length)}\n${lines.join('')}`
+}
