@@ -7,8 +7,8 @@ import { MeshError } from '../../wire/errors.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 
 export class OwnBindings {
-  /** For each queue and pattern, the number of bind commands that were applied or may have been. */
-  readonly #byQueue = new Map<string, Map<string, { commands: number }>>()
+  /** For each queue and pattern, the bind commands that were not rejected, from the last successful one on. */
+  readonly #byQueue = new Map<string, Map<string, Set<symbol>>>()
   readonly #onChange: (queue: string) => void
 
   constructor(onChange: (queue: string) => void) {
@@ -21,26 +21,24 @@ export class OwnBindings {
    * for it was rejected.
    */
   async add(queue: string, pattern: string, send: () => Promise<unknown>): Promise<void> {
-    const patterns = this.#byQueue.get(queue) ?? new Map<string, { commands: number }>()
-    const binding = patterns.get(pattern) ?? { commands: 0 }
-    binding.commands++
-    this.#byQueue.set(queue, patterns.set(pattern, binding))
+    const patterns = this.#byQueue.get(queue) ?? new Map<string, Set<symbol>>()
+    const [earlier, command] = [this.#commandsOf(queue, pattern), Symbol(pattern)]
+    this.#byQueue.set(queue, patterns.set(pattern, new Set([...earlier, command])))
     this.#onChange(queue)
     try {
       await send()
+      this.#drop(queue, pattern, earlier)
     } catch (error) {
-      if (error instanceof MeshError && error.outcome === 'not-applied') binding.commands--
-      // The queue may have been deleted and bound anew meanwhile.
-      if (binding.commands === 0 && this.#byQueue.get(queue)?.get(pattern) === binding) this.remove(queue, pattern)
+      if (error instanceof MeshError && error.outcome === 'not-applied') this.#drop(queue, pattern, [command])
       throw error
     }
   }
 
-  remove(queue: string, pattern: string): void {
-    const patterns = this.#byQueue.get(queue)
-    if (patterns?.delete(pattern) !== true) return
-    if (patterns.size === 0) this.#byQueue.delete(queue)
-    this.#onChange(queue)
+  /** Sends the command to unbind, and then removes the binding, unless it was added again after that command. */
+  async remove(queue: string, pattern: string, send: () => Promise<unknown>): Promise<void> {
+    const earlier = this.#commandsOf(queue, pattern)
+    await send()
+    this.#drop(queue, pattern, earlier)
   }
 
   /** Removes the bindings of a deleted queue. */
@@ -52,5 +50,19 @@ export class OwnBindings {
   matching(queue: string, topic: string): string | undefined {
     for (const pattern of this.#byQueue.get(queue)?.keys() ?? []) if (topicMatches(pattern, topic)) return pattern
     return undefined
+  }
+
+  #commandsOf(queue: string, pattern: string): symbol[] {
+    return [...(this.#byQueue.get(queue)?.get(pattern) ?? [])]
+  }
+
+  #drop(queue: string, pattern: string, dropped: readonly symbol[]): void {
+    const patterns = this.#byQueue.get(queue)
+    const commands = patterns?.get(pattern)
+    for (const command of dropped) commands?.delete(command)
+    if (commands?.size !== 0) return
+    patterns!.delete(pattern)
+    if (patterns!.size === 0) this.#byQueue.delete(queue)
+    this.#onChange(queue)
   }
 }

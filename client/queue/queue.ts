@@ -468,8 +468,8 @@ export class Queue<T = Body, Given = T> {
 
   async #unbind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
     checkOldPattern(pattern)
-    await unlessAbsent(this.#command({ type: 'unbind', queue: this.name, pattern }, signal))
-    this.#session.ownBindings.remove(this.name, pattern)
+    const send = () => unlessAbsent(this.#command({ type: 'unbind', queue: this.name, pattern }, signal))
+    await this.#session.ownBindings.remove(this.name, pattern, send)
   }
 
   async #command(

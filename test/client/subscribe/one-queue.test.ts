@@ -233,6 +233,18 @@ describe('a message that matches no subscription of the client', () => {
     expect(held.bodies).toEqual(isAdopted ? ['shop.cancelled 1'] : [])
   })
 
+  it('goes to the client’s subscription if a bind follows an unbind that is still in flight', async () => {
+    const scene = await sharing([['shop.created']])
+    const [{ consumer, held }] = scene.subscribed as [(typeof scene.subscribed)[0]]
+    const queue = scene.client.queue('shop')
+    const calls = [queue.bind('shop.*'), queue.unbind('shop.*'), queue.bind('shop.*')].map(watched)
+    await scene.clock.settle()
+    expect(calls.map(({ isSettled }) => isSettled)).toEqual([true, true, true])
+    deliver(scene, consumer, 1, 'shop.cancelled')
+    await scene.clock.settle()
+    expect(held.bodies).toEqual(['shop.cancelled 1'])
+  })
+
   it('waits for a subscription that is made right after the first one, as at the start of a service', async () => {
     const scene = await sharing([['shop.created']])
     deliver(scene, scene.subscribed[0]!.consumer, 1, 'shop.cancelled')
