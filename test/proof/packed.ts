@@ -45,6 +45,7 @@ const inputs = [
   'examples',
   'bench/README.md',
   'bench/curves/curves.svg',
+  'bench/report/ratios.svg',
   'README.md',
   'CONTRIBUTING.md',
   'CHANGELOG.md',
