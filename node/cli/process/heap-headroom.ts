@@ -10,7 +10,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 
-const HEADROOM_BYTES = 32 * 1024 * 1024
+const HEADROOM_BYTES = 48 * 1024 * 1024
 /** The value for V8's `--heap-growing-percent` is rounded to a multiple of this, so that it changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
