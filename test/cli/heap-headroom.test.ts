@@ -6,7 +6,7 @@ import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/cli/process/heap-headroom.ts', import.meta.url).href
 
-it('A small heap may grow by about 32 MiB, and V8 decides about a large one', () => {
+it('A small heap may grow by about 48 MiB, and V8 decides about a large one', () => {
   const percents = [12, 24, 48, 96, 225, 4_000].map((mebibytes) => growthPercent(mebibytes * 2 ** 20))
   expect(percents).toEqual([300, 200, 100, 50, 0, 0])
 })

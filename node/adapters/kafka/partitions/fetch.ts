@@ -18,8 +18,9 @@ import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
-/** A read of this size suggests a backlog, so the partition's whole share of the response is preallocated. */
+/** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
 const BACKLOG_BYTES = 256 * 1024
+const BACKLOG_READS = 8
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
@@ -229,8 +230,9 @@ class PartitionFetch {
       page: (messages) => {
         // Preallocate the response's buffer, but not for records that are too large to be added at all.
         const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
+        const expected = bytes < BACKLOG_BYTES ? bytes : BACKLOG_READS * bytes
         const room = Math.max(0, most - batches.size)
-        if (messages.length > 1 || bytes <= room) batches.expect(bytes < BACKLOG_BYTES ? Math.min(bytes, room) : room)
+        if (messages.length > 1 || bytes <= room) batches.expect(Math.min(expected, room))
       },
       record: (offset, record) => {
         const isAdded = batches.add(offset, record, limit())

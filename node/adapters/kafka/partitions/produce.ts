@@ -175,8 +175,8 @@ async function send(
 
 /**
  * Whether the topic's settings allow the batch to be stored as it is, and it is compressed or large enough. A small
- * batch is stored too if it `followsStored` batches that are still in flight, since it would
- * otherwise have to wait for them.
+ * batch is stored too if it `followsStored` batches that are still in flight, since it would otherwise have to wait
+ * for them.
  */
 function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
   if (codec !== Codec.uncompressed) return configOf(configs, 'compression.type') !== 'uncompressed'

@@ -102,7 +102,7 @@ export class BatchReader {
 
   /**
    * Validates the records, and rewrites the batch's header for consumers. Returns undefined if the batch must be
-   * converted to single messages instead. Throws KafkaError if it cannot be decompressed.
+   * converted to single messages instead.
    */
   toStored(): StorableBatch | undefined {
     const inflated = decompressIfPortable(this.codec, this.#records)

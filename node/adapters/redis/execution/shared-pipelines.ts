@@ -18,7 +18,7 @@ const REQUESTS_MAX = 512
  */
 const FEW_CONNECTIONS = 4
 
-/** The outcome of a shared pipeline. Its first requests have replies, the next may have failed, and the rest were not run. */
+/** The first requests of a shared pipeline have replies, the next ones may have failed, and the rest were not run. */
 export interface SharedOutcome {
   /** The replies to the first requests. */
   readonly replies: readonly Reply[]
