@@ -3,7 +3,6 @@
  * accept data on which other libraries fail, and a consumer cannot get past a stored batch that it cannot read.
  */
 import zlib from 'node:zlib'
-import { crc32 } from '../base/checksum.ts'
 import { ByteReader } from './bytes.ts'
 import {
   Codec,
@@ -44,7 +43,7 @@ function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   const result = zlib.inflateRawSync(deflated, { info: true, maxOutputLength: INFLATED_BYTES_MAX })
   const { buffer, engine } = result as unknown as { readonly buffer: Buffer; readonly engine: zlib.Zlib }
   const [checksum, size] = [bytes.readUInt32LE(bytes.length - 8), bytes.readUInt32LE(bytes.length - 4)]
-  const isExact = engine.bytesWritten === deflated.length && size === buffer.length && checksum === crc32(buffer)
+  const isExact = engine.bytesWritten === deflated.length && size === buffer.length && checksum === zlib.crc32(buffer)
   return isExact ? buffer : undefined
 }
 
