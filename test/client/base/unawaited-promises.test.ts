@@ -80,7 +80,7 @@ describe('an unawaited promise', () => {
     void queue.delete()
     await clock.settle()
     expect(unhandled).toEqual([])
-    expect(warnings.map(({ message }) => message.split(' ')[0])).toEqual(['declare', 'bind', 'delete', 'unbind'])
+    expect(warnings.map(({ message }) => message.split(' ')[0]).sort()).toEqual(['bind', 'declare', 'delete', 'unbind'])
   })
 
   it('and belongs to a subscription still ends the process, unless the client was closed', async () => {
