@@ -28,7 +28,8 @@ function servicesOf({ core, config }: Leader) {
 }
 
 /** Starts the adapter, and returns the clients' ends of `count` connections to it. */
-function connectTo(handler: ProtocolHandler, { config, socketPair }: Leader, count: number): Socket[] {
+function connectTo(handler: Pick<ProtocolHandler, 'start' | 'serve'>, leader: Leader, count: number): Socket[] {
+  const { config, socketPair } = leader
   handler.start?.(config.listen)
   return Array.from({ length: count }, () => {
     const [client, server] = socketPair()
@@ -40,7 +41,9 @@ function connectTo(handler: ProtocolHandler, { config, socketPair }: Leader, cou
 /** Creates a topic. `produce` appends one batch of records with keys to it. */
 async function openKafka(leader: Leader) {
   const handler = kafka({ ...servicesOf(leader), options: { advertise: 'n1:9092' } })
-  const client = new WireClient(connectTo(handler, leader, 1)[0]!)
+  // The adapter is not started. It would advertise the node's address after a delay in real time, so that only some
+  // runs would count that log entry.
+  const client = new WireClient(connectTo({ serve: (socket) => handler.serve(socket) }, leader, 1)[0]!)
   await client.createTopic(NAME)
   const batch = batchOf(Array.from({ length: BATCH_RECORDS }, (_, i) => ({ key: `customer-${i}`, value: BODY })))
   const produce = async () => {
