@@ -123,6 +123,7 @@ export const Section = {
   /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,
   streamIds: 151,
+  transactionIds: 162,
   deletedSpans: 152,
   redisGroups: 153,
   readerConsumers: 154,

@@ -11,6 +11,7 @@ import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
+import type { ConfirmedIds } from '../stream/confirmed-ids.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type Envelope, envelopeOf } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
@@ -155,6 +156,15 @@ export function appendRange(
   context.markChanged(stream)
 }
 
+/**
+ * Returns the Redis ids that a Kafka transaction must update when it appends a batch or a marker. Undefined if Redis
+ * cannot read the partition.
+ */
+export function confirmedIdsOf({ rules }: State, stream: Stream, number: number): ConfirmedIds | undefined {
+  const isTracked = rules.countsConfirmedMessages && number === 0 && stream.compacted === undefined
+  return isTracked ? stream.partitions[0]!.trackConfirmedIds() : undefined
+}
+
 /** Appends the marker that ends the producer's Kafka transaction in a partition. Returns the amount of work done. */
 export function appendMarker(
   context: ApplyContext,
@@ -175,9 +185,9 @@ export function appendMarker(
   )
   streamTotals.count(partition, 1)
   if (compacted === undefined) {
-    if (rules.countsConfirmedMessages) partition.rememberLastEntryId()
+    const idWork = confirmedIdsOf(context.state, stream, number)?.end(producer, isCommitted) ?? 0
     appendRange(context, stream, number, MARKER, { timestampMs: 0 })
-    return work
+    return work + idWork
   }
   partition.takeOffset()
   return work + compact(context, stream, partition)

@@ -15,7 +15,7 @@ import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
-import { appendRange, rangesOf, storedBatchRange } from '../delivery/streams.ts'
+import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
@@ -92,8 +92,9 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   addDefaultBinding(state, session, stream, Protocol.kafka)
   const partition = stream.partitions[batch.partition]!
   const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }
+  const ids = transaction && confirmedIdsOf(state, stream, batch.partition)
+  const before = ids && { isFirst: !partition.transactions.open.has(producer!.id), id: partition.highestId }
   if (transaction !== undefined) {
-    if (state.rules.countsConfirmedMessages) partition.rememberLastEntryId()
     state.streamTotals.count(partition, -1)
     partition.transactions.add(producer!.id, stored.offset, stored.offset + count)
     state.streamTotals.count(partition, 1)
@@ -108,6 +109,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     kafkaOf(state).producers.transactionRows++
     kafkaOf(state).producers.heldMessages += range.count
   }
+  if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored
 }

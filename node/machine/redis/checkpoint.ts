@@ -27,6 +27,7 @@ import { partitionAt } from '../checkpoint/streams/streams.ts'
 import { type Sections, table } from '../checkpoint/table.ts'
 import { blockPop } from '../lifecycle/blocked-pops.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
+import { ConfirmedIds } from '../stream/confirmed-ids.ts'
 import { keyStateOf, objectAt } from './rules/key-names.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from './state/group.ts'
 import { groupsOf, groupTotalsOf } from './state/redis.ts'
@@ -43,6 +44,12 @@ const optionalEntryId = converted(
   (stored) => (stored === '' ? undefined : parseId(stored)),
 )
 
+function restoredIdsOf(stream: Stream): ConfirmedIds {
+  const partition = partitionAt({ stream, partition: 0 })
+  partition.confirmedIds ??= new ConfirmedIds()
+  return partition.confirmedIds
+}
+
 export const redisSections = {
   lists: table({
     columns: { queue: queueByName, pushedAt: oneOf(listEnds, 'end of a list'), isTransient: flag },
@@ -58,16 +65,34 @@ export const redisSections = {
       stream: streamByName,
       lastId: optionalEntryId,
       maxDeletedId: entryId,
-      entryIdAtMarker: since(6, entryId, 0n),
+      newestConfirmedId: since(6, entryId, 0n),
       isOutOfIds: since(6, flag, false),
     },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
-        const { lastId, maxDeletedId, entryIdAtMarker, isOutOfIds } = stream.partitions[0]!
-        const hasIds = lastId !== undefined || entryIdAtMarker > 0n
-        return hasIds ? { stream, lastId, maxDeletedId, entryIdAtMarker, isOutOfIds } : undefined
+        const { lastId, maxDeletedId, confirmedIds, isOutOfIds } = stream.partitions[0]!
+        const newestConfirmedId = confirmedIds?.newest ?? 0n
+        const hasIds = lastId !== undefined || newestConfirmedId > 0n
+        return hasIds ? { stream, lastId, maxDeletedId, newestConfirmedId, isOutOfIds } : undefined
       }),
-    restore: ({ stream, ...ids }) => Object.assign(partitionAt({ stream, partition: 0 }), ids),
+    restore({ stream, newestConfirmedId, ...ids }) {
+      Object.assign(partitionAt({ stream, partition: 0 }), ids)
+      if (newestConfirmedId > 0n) restoredIdsOf(stream).newest = newestConfirmedId
+    },
+  }),
+  transactionIds: table({
+    columns: { stream: streamByName, producer: integer, startId: entryId, readableId: entryId, lastId: entryId },
+    rows: ({ state }) =>
+      flatMap(state.streams.values(), (stream) =>
+        flatMap(stream.partitions[0]!.confirmedIds?.open ?? [], ([producer, { startId, readableId, lastIds }]) =>
+          map(lastIds, (lastId) => ({ stream, producer, startId, readableId, lastId })),
+        ),
+      ),
+    restore({ stream, producer, startId, readableId, lastId }) {
+      const { open } = restoredIdsOf(stream)
+      if (!open.has(producer)) open.set(producer, { startId, readableId, lastIds: [] })
+      open.get(producer)!.lastIds.push(lastId)
+    },
   }),
   deletedSpans: table({
     columns: { stream: streamByName, first: integer, end: integer },

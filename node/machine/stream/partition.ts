@@ -10,6 +10,7 @@ import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts
 import { partitionPoint } from '../base/binary-search.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import type { CompactedMessages } from './compacted.ts'
+import { ConfirmedIds, higherId } from './confirmed-ids.ts'
 import { idAt } from './envelope.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { isMarker, type LoggedRange, Tail } from './tail.ts'
@@ -40,11 +41,8 @@ export class Partition {
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
-  /**
-   * `lastEntryId` as of the newest marker or batch of a Kafka transaction. A seal or a trim may take that entry out of
-   * the tail before another one follows.
-   */
-  entryIdAtMarker = 0n
+  /** Undefined until a Kafka transaction writes to the partition, and in partitions that Redis cannot read. */
+  confirmedIds: ConfirmedIds | undefined
   /**
    * True once an XADD has passed `SHARED_ID_MAX`. The stream then refuses the messages of other protocols, since it may
    * have no ids for them.
@@ -264,31 +262,35 @@ export class Partition {
 
   /**
    * The Redis id of the newest message that readers can get, or could get before it was removed. Markers and the
-   * messages of open and aborted Kafka transactions have ids too, but do not count. The result may be too low if that
-   * message was sealed while it waited behind an open transaction, and such an id followed it before the wait ended.
+   * messages of open and aborted Kafka transactions have ids too, but do not count.
    */
   get lastEntryId(): bigint {
-    if (this.#endsWithEntry) return this.highestId
-    const { tail, entryIdAtMarker, maxDeletedId } = this
+    const [oldestOpen] = this.#transactions?.open.keys() ?? []
+    if (oldestOpen === undefined && this.#endsWithConfirmed) return this.highestId
+    const { tail, confirmedIds } = this
+    const tracked = oldestOpen === undefined ? confirmedIds?.newest : confirmedIds?.open.get(oldestOpen)?.readableId
+    // Ids are not tracked for transactions from before machine version 6, so the tail is consulted too.
     const offset = this.readableEnd - 1
-    const isKnown = offset >= Math.max(this.#first, tail.first) && !this.#isHidden(offset)
-    const ids = [isKnown ? idAt(tail.range(tail.numberAt(offset)), offset) : 0n, entryIdAtMarker, maxDeletedId]
-    return ids.reduce((a, b) => (a > b ? a : b))
+    const isInTail = offset >= Math.max(this.#first, tail.first) && !this.#isHidden(offset)
+    const inTail = isInTail ? idAt(tail.range(tail.numberAt(offset)), offset) : 0n
+    return [tracked ?? 0n, inTail, this.maxDeletedId].reduce(higherId)
   }
 
   /**
-   * Call it before a Kafka transaction appends a batch or its marker, since `highestId` is then no longer the id of an
-   * entry. Call it only from machine version 6 on.
+   * Records the id of the last message if that is confirmed. Call it before a Kafka transaction appends a batch or its
+   * marker, and only from machine version 6 on.
    */
-  rememberLastEntryId(): void {
-    if (this.#endsWithEntry) this.entryIdAtMarker = this.highestId
+  trackConfirmedIds(): ConfirmedIds {
+    this.confirmedIds ??= new ConfirmedIds()
+    if (this.#endsWithConfirmed) this.confirmedIds.newest = higherId(this.confirmedIds.newest, this.highestId)
+    return this.confirmedIds
   }
 
-  /** False if a Kafka transaction is open, or if the last offset is that of a marker or an aborted message. */
-  get #endsWithEntry(): boolean {
+  /** False if the last offset is that of a transaction marker, or of a message of an open or aborted transaction. */
+  get #endsWithConfirmed(): boolean {
     const { next } = this
     if (next === 0) return true
-    if (this.stable < next || this.#isHidden(next - 1)) return false
+    if (this.#isHidden(next - 1)) return false
     // The gap of a marker is recorded before the marker is appended, so it may lie at `next`.
     return this.#transactions?.unconfirmedFrom(next - 1) === this.#transactions?.unconfirmedFrom(next)
   }
@@ -413,7 +415,6 @@ export class Partition {
     const { tail } = this
     const latestMs = tail.ranges > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
     tail.append(range, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
-    if (isMarker(range) && this.gapSpans > 0) this.entryIdAtMarker = this.lastEntryId
   }
 
   /** Allocates the next offset for a compacted partition, whose messages are in `compacted`. The tail stays empty. */

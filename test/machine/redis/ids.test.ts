@@ -5,6 +5,7 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import type { Results } from '../../../wire/redis/results.ts'
+import { fc, runs } from '../../support/property.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
 import type { MirroredWorld } from '../support/checkpoints.ts'
 import { codeOf } from '../support/world.ts'
@@ -95,6 +96,36 @@ describe('The last generated id', () => {
     producer.end(commit)
     run({ type: 'trim', name, length: 0 })
     expect(info()).toMatchObject({ length: 0, lastId: id + added })
+  })
+
+  it('is that of the newest readable message when transactions overlap and their records are sealed', () => {
+    const step = fc.oneof(
+      fc.record({ type: fc.constant('send'), producer: fc.nat(3) }),
+      fc.record({ type: fc.constantFrom('commit', 'abort'), producer: fc.nat(2) }),
+    )
+    const property = fc.property(fc.array(step, { minLength: 6, maxLength: 14 }), (steps) => {
+      const { declare, send, transactional, xadd, info } = stream()
+      declare('s', { segmentBytes: limits.segmentBytesMin })
+      const firstId = ID_MAX / 2n
+      xadd(firstId)
+      const producers = ['a', 'b', 'c'].map((each) => transactional(each))
+      /** For each offset: whether it is a confirmed message, or the producer whose open transaction has it. */
+      let offsets: (boolean | number)[] = [true]
+      for (const { type, producer } of steps) {
+        if (type === 'send') {
+          ;(producers[producer]?.send ?? send)(1, { size: limits.segmentBytesMin })
+          offsets.push(producer < producers.length ? producer : true)
+        } else if (offsets.includes(producer)) {
+          producers[producer]!.end(type === 'commit')
+          offsets = [...offsets.map((each) => (each === producer ? type === 'commit' : each)), false]
+        }
+        const stable = [...offsets, 0].findIndex((each) => typeof each === 'number')
+        expect(info().lastId).toBe(firstId + BigInt(offsets.slice(0, stable).lastIndexOf(true)))
+      }
+    })
+    const overlap = [0, 1].map((producer) => ({ type: 'send', producer }))
+    const commits = [1, 0].map((producer) => ({ type: 'commit', producer }))
+    fc.assert(property, { numRuns: runs(100), examples: [[[...overlap, ...commits]]] })
   })
 })
 

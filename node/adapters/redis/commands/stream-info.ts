@@ -51,7 +51,8 @@ function pending(plan: Plan, args: Args): Answer {
 
 /**
  * The general fields of XINFO STREAM. Clients also expect those about Redis's radix tree, which are reported as 0.
- * `lastEntryId` corrects the machine's `lastId`, which may be too low if the last entry is in a segment file.
+ * `lastEntryId` corrects the machine's `lastId`, which does not know the ids of sealed messages that Kafka
+ * transactions wrote before machine version 6.
  */
 function streamFields(
   { length, lastId, maxDeletedId, added }: Results['inspect'],

@@ -8,6 +8,7 @@ import { encodeFrameFor, entryOf, type TestFrame } from '../../support/frames.ts
 import { BOOT, opening } from './client.ts'
 
 export const PRODUCER_SECTIONS = [
+  Section.transactionIds,
   ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
   ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
   ...[Section.transactionOffsets, Section.transactionRanges, Section.endpoints],
@@ -26,7 +27,7 @@ export function withProducers({ chunks }: Restart): Restart {
     { type: 'initProducer', name, timeoutMs: 60_000 },
     { type: 'declareStream', stream, retention: {}, compacted: true },
     { type: 'declareStream', stream: 'copied', retention: {}, bind: [stream] },
-    { type: 'addToTransaction', ...named, partitions: [[stream, 0]], group },
+    { type: 'addToTransaction', ...named, partitions: [stream, 'copied'].map((each) => [each, 0]), group },
     { type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets },
   ]
   const producer = { id: named.producer, epoch: 0, sequence: 0, isTransactional: true }
@@ -35,6 +36,7 @@ export function withProducers({ chunks }: Restart): Restart {
     opening(2),
     ...commands.map((command, i): TestFrame => ({ kind: 'control', ...sender, sequence: 1 + i, command })),
     { kind: 'publish', ...sender, sequence: 1 + commands.length, topics: [stream], batch },
+    { kind: 'publish', ...sender, sequence: 2 + commands.length, topics: ['copied'], batch },
     { kind: 'node', command: { type: 'advertise', protocol: 'kafka', address: 'h:1', ...BOOT } },
   ]
   const encoded = frames.map((frame) => encodeFrameFor(machine.version, index, frame))

@@ -1,0 +1,52 @@
+/**
+ * Tracks the Redis stream id of the newest readable message while Kafka transactions write to a partition. The last
+ * offset may then belong to a transaction marker or to an unconfirmed message. The id cannot be looked up later, since
+ * the message may have been sealed or trimmed by then. Ids grow with offsets, so comparing ids compares positions.
+ */
+import { partitionPoint } from '../base/binary-search.ts'
+
+/** The ids that matter for one open transaction. */
+export interface TransactionIds {
+  /** The highest id in front of the transaction's first message. */
+  readonly startId: bigint
+  /** The id of the newest confirmed message in front of the transaction's first message. */
+  readableId: bigint
+  /** The last id of each span of consecutive offsets in the transaction, in ascending order. */
+  readonly lastIds: bigint[]
+}
+
+export class ConfirmedIds {
+  /** The id of the newest confirmed message, as of the last batch or marker of a transaction. */
+  newest = 0n
+  /** By producer id. Has no entry for a transaction whose batches were all applied before machine version 6. */
+  readonly open = new Map<number, TransactionIds>()
+
+  /** Records a batch of an open transaction. `previousId` is the highest id before the batch was appended. */
+  addBatch(producer: number, isFirst: boolean, previousId: bigint, lastId: bigint): void {
+    const ids = this.open.get(producer) ?? {
+      startId: isFirst ? previousId : 0n,
+      readableId: isFirst ? this.newest : 0n,
+      lastIds: [],
+    }
+    this.open.set(producer, ids)
+    if (ids.lastIds.at(-1) === previousId) ids.lastIds.pop()
+    ids.lastIds.push(lastId)
+  }
+
+  /** Commits or aborts the producer's transaction. Returns the amount of work done. */
+  end(producer: number, isCommitted: boolean): number {
+    const lastIds = this.open.get(producer)?.lastIds
+    this.open.delete(producer)
+    if (lastIds === undefined || !isCommitted) return 0
+    this.newest = higherId(this.newest, lastIds.at(-1)!)
+    for (const other of this.open.values()) {
+      const inFront = partitionPoint(lastIds.length, (each) => lastIds[each]! <= other.startId)
+      other.readableId = higherId(other.readableId, lastIds[inFront - 1] ?? 0n)
+    }
+    return this.open.size >> 4
+  }
+}
+
+export function higherId(a: bigint, b: bigint): bigint {
+  return a > b ? a : b
+}
