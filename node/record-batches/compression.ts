@@ -1,10 +1,10 @@
 /** Decompresses the records of a batch. Each codec stops before its output exceeds the limit by much. */
 import { createRequire } from 'node:module'
 import zlib from 'node:zlib'
-import { Decompress } from 'fzstd'
 import type * as Lz4 from 'lz4-napi'
 import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
+import { decompressZstd, readZstdFrame } from './zstd.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
 /** The numbers of the codecs in a batch's attributes, by their names. */
@@ -24,16 +24,8 @@ export class CompressionError extends Error {
 /** The start of the framing that Java's snappy library puts around its blocks. */
 export const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
-const ZSTD_MAGIC = 0xfd2fb528
-/**
- * The most bytes that the fallback Zstandard library, fzstd, may copy for one batch. It copies its whole window for
- * each block, so a small batch with many blocks could otherwise take very long.
- */
-const ZSTD_MOVED_BYTES_MAX = 2 ** 31
-
-type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
-/** Node has Zstandard built in since version 22.15. */
-export const nativeZstd = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
+/** The largest window that the streaming decoders of Zstandard accept by default. */
+const ZSTD_WINDOW_BYTES_MAX = 2 ** 27
 
 /** The LZ4 library is a native addon. It is loaded on first use, so that nodes without Kafka clients do not need it. */
 let lz4: typeof Lz4 | undefined
@@ -43,7 +35,7 @@ const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
   (bytes) => zlib.gunzipSync(bytes, { maxOutputLength: INFLATED_BYTES_MAX }),
   fromSnappy,
   fromLz4,
-  (bytes) => nativeZstd?.(bytes, { maxOutputLength: INFLATED_BYTES_MAX }) ?? fromZstd(bytes),
+  fromZstd,
 ]
 
 /** Decompresses a batch's records. Throws CompressionError for an unknown codec, corrupt data or too large a result. */
@@ -55,21 +47,12 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
   } catch (error) {
     if (error instanceof CompressionError) throw error
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge()
-    throw new CompressionError('corrupt', `the batch cannot be decompressed: ${(error as Error).message}`)
+    throw corrupt(error)
   }
 }
 
-/**
- * Decompresses the records of a stored batch. Another node may have validated the batch with the fallback library for
- * Zstandard, which is less strict than Node's own.
- */
-export function decompressStored(codec: number, bytes: Buffer): Buffer {
-  try {
-    return decompress(codec, bytes)
-  } catch (error) {
-    if (codec !== Codec.zstd || nativeZstd === undefined) throw error
-    return fromZstd(bytes)
-  }
+function corrupt(error: unknown): CompressionError {
+  return new CompressionError('corrupt', `the batch cannot be decompressed: ${(error as Error).message}`)
 }
 
 function tooLarge(): CompressionError {
@@ -131,60 +114,18 @@ function fromLz4(bytes: Buffer): Buffer {
   return inflated
 }
 
-/** Throws unless the bytes are Zstandard frames that fzstd can decompress with a bounded amount of work. */
-export function checkZstdFrames(bytes: Buffer): void {
-  let moved = 0
-  for (const from = new ByteReader(bytes); from.left > 0; ) moved += readZstdFrame(from).movedBytes
-  if (moved > ZSTD_MOVED_BYTES_MAX) throw tooLarge()
-}
-
 function fromZstd(bytes: Buffer): Buffer {
-  checkZstdFrames(bytes)
-  const parts: Uint8Array[] = []
-  let size = 0
-  new Decompress((part) => {
-    size += part.length
-    if (size > INFLATED_BYTES_MAX) throw tooLarge()
-    parts.push(part)
-  }).push(bytes, true)
-  return Buffer.concat(parts)
-}
-
-interface ZstdFrame {
-  /** The bytes that fzstd would copy for the frame: its window size times its number of blocks. */
-  readonly movedBytes: number
-  /** The decompressed size, if the frame states it. */
-  readonly contentBytes: number | undefined
-  readonly hasChecksum: boolean
-  readonly hasDictionary: boolean
-}
-
-/** Reads the headers of one Zstandard frame and of its blocks, and skips their contents. */
-export function readZstdFrame(from: ByteReader): ZstdFrame {
-  const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
-  if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')
-  const flags = number(1)
-  const isOneSegment = (flags & 0x20) !== 0
-  const window = isOneSegment ? 0 : number(1)
-  const hasDictionary = number([0, 1, 2, 4][flags & 3]!) !== 0
-  const sizeBytes = [Number(isOneSegment), 2, 4, 8][flags >> 6]!
-  // A size of two bytes counts from 256.
-  const contentBytes = number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
-  if (contentBytes > INFLATED_BYTES_MAX) throw tooLarge()
-  const windowBytes = isOneSegment ? contentBytes : 2 ** (10 + (window >> 3)) * (1 + (window & 7) / 8)
-  if (windowBytes > 8 * INFLATED_BYTES_MAX) throw tooLarge()
-  let blocks = 0
-  for (let isLast = false; !isLast; blocks++) {
-    const header = number(3)
-    const isRepeatedByte = ((header >> 1) & 3) === 1
-    from.skip(isRepeatedByte ? 1 : header >> 3)
-    isLast = (header & 1) === 1
+  let bytesMax = 0
+  for (const from = new ByteReader(bytes); from.left > 0; ) {
+    const frame = readZstdFrame(from)
+    if (frame.windowBytes > ZSTD_WINDOW_BYTES_MAX) throw tooLarge()
+    bytesMax += frame.bytesMax
   }
-  from.skip(flags & 4)
-  return {
-    movedBytes: blocks * windowBytes,
-    contentBytes: sizeBytes > 0 ? contentBytes : undefined,
-    hasChecksum: (flags & 4) !== 0,
-    hasDictionary,
+  try {
+    return decompressZstd(bytes, Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)))
+  } catch (error) {
+    // The WebAssembly library does not tell a full output buffer from corrupt data.
+    if (bytesMax > INFLATED_BYTES_MAX) throw tooLarge()
+    throw corrupt(error)
   }
 }

@@ -4,17 +4,8 @@
  */
 import zlib from 'node:zlib'
 import { ByteReader } from './bytes.ts'
-import {
-  Codec,
-  checkZstdFrames,
-  decompress,
-  INFLATED_BYTES_MAX,
-  nativeZstd,
-  readLz4Frame,
-  readZstdFrame,
-  SNAPPY_FRAMING,
-  snappyBlocksOf,
-} from './compression.ts'
+import { Codec, decompress, INFLATED_BYTES_MAX, readLz4Frame, SNAPPY_FRAMING, snappyBlocksOf } from './compression.ts'
+import { readZstdFrame } from './zstd.ts'
 
 /** The start of a gzip member with deflate and without optional fields, and the sizes of its header and trailer. */
 const GZIP_START = 0x1f8b0800
@@ -27,7 +18,7 @@ const SNAPPY_VERSIONS = 0x1_0000_0001n
 export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | undefined {
   try {
     if (codec === Codec.gzip) return fromOneGzipMember(bytes)
-    if (codec === Codec.zstd) return fromOneZstdFrame(bytes)
+    if (codec === Codec.zstd && !isOneZstdFrame(bytes)) return undefined
     if (codec === Codec.snappy && !isExactSnappy(bytes)) return undefined
     if (codec === Codec.lz4 && !isPlainLz4(bytes)) return undefined
     return decompress(codec, bytes)
@@ -47,17 +38,11 @@ function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   return isExact ? buffer : undefined
 }
 
-/**
- * Node's own Zstandard accepts frames that exceed the limits of the fallback library. That library in turn ignores a
- * frame's checksum, content size and dictionary id, all of which consumers check.
- */
-function fromOneZstdFrame(bytes: Buffer): Buffer | undefined {
-  checkZstdFrames(bytes)
+/** Some libraries, including Node's own, read only the first frame. */
+function isOneZstdFrame(bytes: Buffer): boolean {
   const from = new ByteReader(bytes)
-  const { contentBytes, hasChecksum, hasDictionary } = readZstdFrame(from)
-  if (from.left > 0 || hasDictionary || (hasChecksum && nativeZstd === undefined)) return undefined
-  const inflated = decompress(Codec.zstd, bytes)
-  return (contentBytes ?? inflated.length) === inflated.length ? inflated : undefined
+  readZstdFrame(from)
+  return from.left === 0
 }
 
 /**

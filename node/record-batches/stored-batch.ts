@@ -7,7 +7,7 @@ import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
-import { decompressStored } from './compression.ts'
+import { decompress } from './compression.ts'
 import { BATCH_HEADER_BYTES, codecOf, Field, readRecord } from './format.ts'
 import { MESSAGE_BYTES, writeMessage } from './message.ts'
 
@@ -35,7 +35,7 @@ export class DecodedBatch {
   constructor(stored: Uint8Array) {
     const batch = Buffer.allocUnsafeSlow(stored.length)
     batch.set(stored)
-    const records = new ByteReader(decompressStored(codecOf(batch), batch.subarray(BATCH_HEADER_BYTES)))
+    const records = new ByteReader(decompress(codecOf(batch), batch.subarray(BATCH_HEADER_BYTES)))
     const length = Math.min(batch.readInt32BE(Field.count), limits.batchMessagesMax)
     this.#starts = Uint32Array.from({ length }, () => {
       const start = records.at

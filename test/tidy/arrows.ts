@@ -120,7 +120,9 @@ export const areas: readonly Area[] = [
     name: 'record-batches',
     folder: 'node/record-batches',
     may: ['wire'],
-    packages: Object.fromEntries(words('node fzstd lz4-napi snappyjs').map((name) => [name, ['node/record-batches']])),
+    packages: Object.fromEntries(
+      words('node @foxglove/wasm-zstd lz4-napi snappyjs').map((name) => [name, ['node/record-batches']]),
+    ),
   },
   nodeArea('storage', '', { packages: { node: ['node'], level: ['node'] } }),
   nodeArea('net', 'ws', { packages: { node: ['node'], ws: ['node/net/frame-socket.ts'] } }),

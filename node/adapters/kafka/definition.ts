@@ -1,5 +1,6 @@
 /** The Kafka adapter's entry in the list of adapters. */
 
+import { loadZstd } from '../../record-batches/zstd.ts'
 import type { Adapter } from '../shared/adapter.ts'
 import type { KafkaOptions } from './options.ts'
 
@@ -20,5 +21,8 @@ export const kafka: Adapter<KafkaOptions> = {
       Number.isInteger(value) && Number(value) >= 1 ? undefined : 'must be a whole number from 1 on',
   },
   addressFlags: { advertise: "the address that the node tells Kafka's clients" },
-  load: () => import('./adapter.ts'),
+  async load() {
+    await loadZstd()
+    return import('./adapter.ts')
+  },
 }

@@ -244,10 +244,7 @@ describe('a batch is converted to single messages', () => {
     const compress = (bytes: Buffer) =>
       Uint8Array.from([...frameOf(bytes).subarray(0, 4), ...header, ...frameOf(bytes).subarray(6), ...end])
     const { errorCode } = await kafka.produce(topic, recordsOf(3), { codec, compress })
-    // Node's own Zstandard finds the fault, and the fallback library does not.
-    expect([errorCode, (await kafka.fetch(topic, 0)).codecs]).toEqual(
-      'zstdDecompressSync' in zlib ? [Code.corruptMessage, []] : [0, [0]],
-    )
+    expect([errorCode, (await kafka.fetch(topic, 0)).codecs]).toEqual([Code.corruptMessage, []])
   })
 
   it('if a record has attributes, which clears them', async () => {

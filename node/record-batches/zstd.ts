@@ -1,0 +1,65 @@
+/**
+ * Decompresses Zstandard, with Node's own codec from version 22.15 on, and otherwise with a WebAssembly build of the
+ * same reference library. So all nodes accept the same frames.
+ */
+import { createRequire } from 'node:module'
+import zlib from 'node:zlib'
+import type * as WasmZstd from '@foxglove/wasm-zstd'
+import type { ByteReader } from './bytes.ts'
+
+const ZSTD_MAGIC = 0xfd2fb528
+const BLOCK_BYTES_MAX = 128 * 1024
+
+type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
+const native = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
+let wasm: typeof WasmZstd | undefined
+
+/** Loads the WebAssembly library if Node needs it. It takes memory, so only nodes with Kafka clients load it at start. */
+export async function loadZstd(): Promise<void> {
+  if (native !== undefined) return
+  const library = createRequire(import.meta.url)('@foxglove/wasm-zstd') as typeof WasmZstd
+  await library.isLoaded
+  wasm = library
+}
+
+/** Throws if the frames are corrupt or have more than `bytesMax` bytes, and also while the library is not loaded. */
+export function decompressZstd(bytes: Buffer, bytesMax: number): Buffer {
+  if (native !== undefined) return native(bytes, { maxOutputLength: bytesMax })
+  if (wasm !== undefined) return wasm.decompress(bytes, bytesMax)
+  // The caller reports the error below, and tries again.
+  loadZstd().catch(() => {})
+  throw new Error('the Zstandard library is not loaded yet')
+}
+
+export interface ZstdFrame {
+  /** The decompressed size if the frame states it, and otherwise an upper bound. */
+  readonly bytesMax: number
+  /** The memory that a streaming decoder needs for the frame. */
+  readonly windowBytes: number
+}
+
+/** Reads the headers of one Zstandard frame and of its blocks, and skips their contents. */
+export function readZstdFrame(from: ByteReader): ZstdFrame {
+  const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
+  if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')
+  const flags = number(1)
+  const isOneSegment = (flags & 0x20) !== 0
+  const window = isOneSegment ? 0 : number(1)
+  // Skip the id of a dictionary.
+  from.skip([0, 1, 2, 4][flags & 3]!)
+  const sizeBytes = [Number(isOneSegment), 2, 4, 8][flags >> 6]!
+  // A size of two bytes counts from 256.
+  const contentBytes = number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
+  let blocks = 0
+  for (let isLast = false; !isLast; blocks++) {
+    const header = number(3)
+    const isRepeatedByte = ((header >> 1) & 3) === 1
+    from.skip(isRepeatedByte ? 1 : header >> 3)
+    isLast = (header & 1) === 1
+  }
+  from.skip(flags & 4)
+  return {
+    bytesMax: sizeBytes > 0 ? contentBytes : blocks * BLOCK_BYTES_MAX,
+    windowBytes: isOneSegment ? contentBytes : 2 ** (10 + (window >> 3)) * (1 + (window & 7) / 8),
+  }
+}
