@@ -120,6 +120,7 @@ export type Socket = ClientSocket
 export type SocketHandlers = ClientSocketHandlers
 /** @deprecated Import `OpenClientSocket`. */
 export type OpenSocket = OpenClientSocket
+export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
 export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'

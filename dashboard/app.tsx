@@ -1,4 +1,5 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
+
 import type { ComponentType } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Permission } from '../wire/model/permissions.ts'
@@ -10,6 +11,7 @@ import { Connections } from './pages/connections.tsx'
 import { DeadLetters } from './pages/dead-letters.tsx'
 import { ExchangePage } from './pages/exchange.tsx'
 import { Exchanges } from './pages/exchanges.tsx'
+import { Limits } from './pages/limits.tsx'
 import { MessagePage } from './pages/message.tsx'
 import { Nodes } from './pages/nodes.tsx'
 import { Overview } from './pages/overview.tsx'
@@ -59,6 +61,7 @@ const pages: readonly Page[] = [
   { path: 'virtual-hosts', title: 'Virtual hosts', needs: ['observe'], View: VirtualHosts },
   { path: 'connections', title: 'Connections', needs: ['observe'], View: Connections },
   { path: 'nodes', title: 'Nodes', needs: ['observe'], View: Nodes },
+  { path: 'limits', title: 'Limits', needs: ['observe'], View: Limits },
   { path: 'users', title: 'Users', needs: ['admin'], View: Users, One: UserPage },
   { path: 'messages', title: 'Message', needs: [], View: MessagePage },
 ]

@@ -195,8 +195,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Messages were removed from their stream before the group {{ $labels.queue }}{{ $labels.consumer_group }} took them.'
+      - alert: MeshmqNearLimit
+        expr: max by (job, limit) (meshmq_limit_used / meshmq_limit) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The cluster {{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}.'
       - alert: MeshmqStoreNearLimit
-        expr: max by (job, stream) (meshmq_stream_limit_usage_ratio) >= 0.8
+        expr: max by (job, stream) (meshmq_stream_limit_usage_ratio{stream!="meshmq.keys"}) >= 0.8
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -3,7 +3,8 @@
  *
  * The machine reads bounds when it applies entries, so they belong to the machine version: changing one that the
  * machine reads makes a new machine version. Bounds that only one node reads are options of that node
- * (node/config/config.ts).
+ * (node/config/config.ts). For the limits that operators can set, these constants are the values of machine version 5,
+ * and mostly the defaults (wire/model/cluster-limits.ts).
  */
 export const limits = {
   /** Body and properties of one message, bytes: a body of 16 MiB, and 64 KiB for its properties. */
@@ -121,7 +122,10 @@ export const limits = {
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
   /** Messages that one query lists or locates, and message handles in one command such as `removeMessages`. */
   namedMessagesMax: 100,
-  /** Partitions of all streams together. */
+  /**
+   * Partitions of one stream, and partitions that one command may name. Before machine version 6 it is also the limit
+   * for all streams together.
+   */
   partitionsMax: 1_000,
   /** Bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,

@@ -3,6 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
+import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
@@ -26,6 +27,7 @@ import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
 import { importDefinitions } from './import-definitions.ts'
+import { listLimits, setLimit } from './limits.ts'
 import {
   type ConnectionPage,
   type ConnectionPageOptions,
@@ -217,6 +219,19 @@ export class Admin {
     return await readAllPages((after) =>
       optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
     )
+  }
+
+  /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
+  async limits(options?: CallOptions): Promise<LimitUsage[]> {
+    return await listLimits(this.#session, this.#settings.publishTimeoutMs, signalOf(options))
+  }
+
+  /**
+   * Sets a limit of the cluster, or restores its default if `value` is null. A value below the present use refuses new
+   * items, and removes none. Requires the permission `admin`.
+   */
+  async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
+    await setLimit(this.#session, name, value, this.#settings.publishTimeoutMs, signalOf(options))
   }
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */

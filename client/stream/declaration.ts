@@ -1,7 +1,9 @@
 /** The settings of a stream, and their conversion to commands. All calls throw MeshError Validation. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
+import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
 import { defined, flag, integer, isOptions, rejectUnknown, wholeNumber } from '../base/options.ts'
@@ -33,12 +35,12 @@ export interface StreamOptions {
    */
   readonly keys?: boolean | undefined
   /**
-   * The maximum number of keys in a stream with `keys`. All streams and stores together may have 2,000,000. Default:
+   * The maximum number of keys in a stream with `keys`. All streams and stores share the cluster's limit `storeKeys`. Default:
    * the stream's present value, or 100,000.
    */
   readonly maxKeys?: number | undefined
   /**
-   * The maximum number of bytes in a stream with the retention `'latest'`. All such streams together may have 4 GiB.
+   * The maximum number of bytes in a stream with the retention `'latest'`. All such streams share the cluster's limit `storeBytes`.
    * Default: the stream's present value, or 64 MiB.
    */
   readonly maxBytes?: number | undefined
@@ -59,8 +61,8 @@ export function declarationOf(stream: string, settings: StreamOptions): Declarat
     segmentBytes: given('segmentBytes', limits.segmentBytesMin, limits.segmentBytesMax),
     keys: flag('keys', settings.keys, false) || undefined,
     latest: isLatest || undefined,
-    maxKeys: given('maxKeys', 1, limits.keysMax),
-    maxBytes: given('maxBytes', 1, limits.latestBytesMax),
+    maxKeys: given('maxKeys', 1, clusterLimits.storeKeys.highest),
+    maxBytes: given('maxBytes', 1, clusterLimits.storeBytes.highest),
   })
   return { type: 'declareStream', stream, retention, bind, ...optional }
 }

@@ -24,12 +24,12 @@ const BACKOFF_MS_MAX = 250
 /** The settings for `store.declare`. Each store reserves its limits out of those of the cluster. */
 export interface StoreOptions {
   /**
-   * The maximum number of keys. All stores and streams together may have 2,000,000. Default: the store's present value,
+   * The maximum number of keys. All stores and streams share the cluster's limit `storeKeys`. Default: the store's present value,
    * or 100,000.
    */
   readonly maxKeys?: number | undefined
   /**
-   * The maximum number of bytes of keys and values. All stores together may have 4 GiB. Default: the store's present
+   * The maximum number of bytes of keys and values. All stores share the cluster's limit `storeBytes`. Default: the store's present
    * value, or 64 MiB.
    */
   readonly maxBytes?: number | undefined

@@ -8,6 +8,7 @@
 
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
+import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import { LoopStall } from './loop-stall.ts'
@@ -117,6 +118,7 @@ export class NodeMetrics {
       addTotals(scrape, state.totals)
       if (state.schedules !== undefined) addSchedules(scrape, state.schedules)
       if (state.results !== undefined) addResults(scrape, state.results)
+      if (state.limits !== undefined) addLimits(scrape, state.limits)
       await addQueues(scrape, state, queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
     }
@@ -177,6 +179,12 @@ function addTotals(registry: Registry, totals: MessageTotals): void {
   counter('duplicate', 'Messages dropped by deduplication', totals.duplicates)
   counter('redriven', 'Dead letters that were redriven', totals.redriven)
   counter('moved', 'Messages that operators moved to another queue', totals.moved)
+}
+
+function addLimits(registry: Registry, limits: readonly LimitUsage[]): void {
+  const samples = (field: 'limit' | 'used') => limits.map((each): Sample => [{ limit: each.name }, each[field]])
+  addGauges(registry, 'meshmq_limit', 'Limits of the cluster that operators can set', samples('limit'))
+  addGauges(registry, 'meshmq_limit_used', 'Present use of each limit, in the unit of the limit', samples('used'))
 }
 
 function addSchedules(registry: Registry, { count, problems }: { count: number; problems: readonly string[] }): void {

@@ -3,7 +3,9 @@
  * `AdminSource`; the CLI and tests read the same types. The values are point-in-time copies, unless their comment says
  * otherwise.
  */
+
 import type { Role } from '../../raft/index.ts'
+import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
@@ -211,7 +213,7 @@ export interface StreamsMetrics {
    * A generator that computes, in short steps, the metrics of each Kafka or Redis group for each stream that it reads.
    */
   readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
-  /** All streams. `limits.partitionsMax` bounds their number. */
+  /** All streams. The cluster's limit `partitions` bounds their number. */
   readonly all: readonly StreamMetrics[]
   /** The number of batches of delayed messages that wait in all streams, up to `limits.delayedBatchesMax`. */
   readonly delayedBatches: number
@@ -313,6 +315,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
   readonly streams?: StreamsMetrics
   readonly results?: ResultMetrics
+  readonly limits?: readonly LimitUsage[]
 }
 
 export interface MetricsSnapshot {

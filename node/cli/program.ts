@@ -15,6 +15,7 @@ import { addCheckCommands, UNKNOWN } from './cluster/check.ts'
 import { addClusterCommands } from './cluster/cluster.ts'
 import { addConnectionsCommand } from './cluster/connections.ts'
 import { addContextCommands } from './cluster/context.ts'
+import { addLimitCommands } from './cluster/limit.ts'
 import { addUserCommands } from './cluster/user.ts'
 import { addCompletionCommand } from './completion.ts'
 import { Interruption } from './connect/connect.ts'
@@ -86,6 +87,7 @@ function createProgram(): Command {
   addFindCommand(program)
   addClusterCommands(program)
   addConnectionsCommand(program)
+  addLimitCommands(program)
   addBackupCommands(program)
   addUserCommands(program)
   addTopCommand(program)

@@ -388,5 +388,6 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
     receivesOf: (queue) => machine.queues.receivesOf(queue),
     totals: machine.totals,
     results,
+    limits: machine.limits(),
   }
 }

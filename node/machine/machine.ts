@@ -9,6 +9,7 @@
 import type { Definitions } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { applyFrame } from './apply/frame.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
@@ -30,6 +31,7 @@ import { encodeNodeCommand } from './entry/node-command.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
+import { limitUsageOf } from './limit-usage.ts'
 import { createState, forgetProtocolClients, markSharedNames, RedisView, releaseBeforePublishes } from './protocols.ts'
 import { definitionsOf } from './queries/definitions.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
@@ -103,6 +105,11 @@ export class Machine {
   /** How much of each work budget the last decodable entry used. Undefined before the first such entry. */
   get lastWork(): EntryWork | undefined {
     return this.#lastStep?.used
+  }
+
+  /** The limits that operators can set, with their present use. */
+  limits(): LimitUsage[] {
+    return limitUsageOf(this.#state)
   }
 
   /** The machine version in effect. */

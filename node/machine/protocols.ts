@@ -12,14 +12,19 @@ import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
 import { expireProducers } from './kafka/rules/idempotence.ts'
 import { forgetOffsetsOf, offsetCommit, offsetDelete } from './kafka/rules/offsets.ts'
 import { applyHeartbeats, checkDeadlines, removeAllMembers } from './kafka/rules/rebalance.ts'
-import { forgetTransactionalIds, raiseEpoch, releaseCommitted } from './kafka/rules/transactions.ts'
+import {
+  forgetTransactionalIds,
+  oldestTransactionMs,
+  raiseEpoch,
+  releaseCommitted,
+} from './kafka/rules/transactions.ts'
 import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
 import { redisLags } from './redis/lag.ts'
-import { markSharedName } from './redis/rules/key-names.ts'
+import { markSharedName, storeOf } from './redis/rules/key-names.ts'
 import { RedisGroupTotals } from './redis/state/group.ts'
-import { groupsOf } from './redis/state/redis.ts'
+import { groupsOf, groupTotalsOf } from './redis/state/redis.ts'
 import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
 import type { ApplyContext, TimerRules } from './state/apply-context.ts'
 import { State } from './state/state.ts'
@@ -66,6 +71,23 @@ export const protocolTimers = {
   listExpiry: (context, { object }) => expireKey(context, object),
   streamExpiry: (context, { object }) => expireKey(context, object),
 } satisfies Partial<TimerRules>
+
+/** The present use of the cluster's limits that concern one protocol. */
+export const protocolUsage = {
+  consumerGroups: (state: State) => kafkaOf(state).consumerGroups.byName.size,
+  committedOffsets: (state: State) => kafkaOf(state).consumerGroups.offsets,
+  producers: (state: State) => kafkaOf(state).producers.rows,
+  transactionMs: oldestTransactionMs,
+  redisKeys: (state: State) => storeOf(state)?.compacted?.values ?? 0,
+  redisBytes: (state: State) => storeOf(state)?.compacted?.valueBytes ?? 0,
+  redisGroups: (state: State) => groupTotalsOf(state).groups,
+  redisPendingEntries: (state: State) => groupTotalsOf(state).pending,
+}
+
+/** The limits on Redis's values, once their store exists. A declaration of that store can raise them too. */
+export function protocolLimits(state: State): Record<'redisKeys' | 'redisBytes', number | undefined> {
+  return { redisKeys: storeOf(state)?.maxKeys, redisBytes: storeOf(state)?.maxBytes }
+}
 
 export function createState(): State {
   const redis = new RedisGroupTotals()

@@ -111,3 +111,13 @@ it('An exchange shows its binding to a stream, which can be removed', async () =
   await runAction(page.getByRole('row', { name: 'Stream clicks' }), 'Unbind')
   expect(await admin.route('click', { exchange: 'amq.direct' })).not.toHaveProperty('streams')
 })
+
+it('A limit is changed, and gets its default again if the field is empty', async () => {
+  const page = await openDashboard(url, '', phone)
+  await go(page, 'Limits')
+  const row = page.getByRole('row', { name: 'redisGroups' })
+  await runAction(row, 'Change', { Limit: '77' })
+  await sees(row, '77')
+  await runAction(row, 'Change', { Limit: '' })
+  await sees(row, '10,000')
+})

@@ -283,7 +283,17 @@ tests:
       - { series: 'meshmq_stream_delayed_batches_limit{job="mail",instance="n1"}', values: '1000000x40' }
       - { series: 'meshmq_stream_limit_usage_ratio{job="orders",instance="n1",stream="locks"}', values: '0.8x40' }
       - { series: 'meshmq_stream_limit_usage_ratio{job="orders",instance="n1",stream="marks"}', values: '0.79x40' }
+      - { series: 'meshmq_stream_limit_usage_ratio{job="orders",instance="n1",stream="meshmq.keys"}', values: '0.8x40' }
+      - { series: 'meshmq_limit{job="orders",instance="n1",limit="redisKeys"}', values: '100x40' }
+      - { series: 'meshmq_limit_used{job="orders",instance="n1",limit="redisKeys"}', values: '80x40' }
+      - { series: 'meshmq_limit{job="orders",instance="n1",limit="queues"}', values: '100x40' }
+      - { series: 'meshmq_limit_used{job="orders",instance="n1",limit="queues"}', values: '79x40' }
     alert_rule_test:
+      - alertname: MeshmqNearLimit
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, limit: redisKeys }
+            exp_annotations: { summary: 'The cluster orders uses 80% of its limit redisKeys.' }
       - alertname: MeshmqStoreNearLimit
         eval_time: 5m
         exp_alerts:

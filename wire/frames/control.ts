@@ -5,6 +5,7 @@
  */
 
 import { FrameKind, LOG_HEADER_BYTES, type LogHeader, viewOf, writeLogHeader } from '../frame.ts'
+import type { LimitName } from '../model/cluster-limits.ts'
 import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
@@ -363,6 +364,8 @@ export type ControlCommand =
    * declared exchanges. Since machine version 5.
    */
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
+  /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
+  | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
   /**
    * Creates a consumer. Result: { consumer }, the number that the cluster gives it. `isDefaultTimeout` means that the
    * application set no visibility timeout. Since machine version 4 the queue's own timeout then applies, if it has one,

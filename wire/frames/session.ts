@@ -156,6 +156,7 @@ export interface Query {
     | 'exchange'
     | 'exchanges'
     | 'virtualHosts'
+    | 'limits'
     | 'isRouted'
     | 'deadLetters'
     | 'peek'

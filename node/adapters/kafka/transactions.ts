@@ -32,14 +32,20 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   const { transactionalId: name, transactionTimeoutMs: timeoutMs, producerId, producerEpoch } = request
   const failed = (errorCode: Code) => ({ errorCode, producerEpoch: -1 })
   if ((producerId === -1) !== (producerEpoch === -1)) return failed(Code.invalidRequest)
-  if (name && (timeoutMs <= 0 || timeoutMs > limits.transactionMsMax)) return failed(Code.invalidTransactionTimeout)
+  if (name && timeoutMs <= 0) return failed(Code.invalidTransactionTimeout)
   const previous = producerId === -1 ? {} : { producer: producerId, epoch: producerEpoch }
   const command = { type: 'initProducer', ...(name !== null && { name, timeoutMs, ...previous }) } as const
   const init = async () => {
     const { producer, epoch } = await context.raw.command(command)
     return { producerId: producer as number, producerEpoch: epoch as number }
   }
-  return { producerEpoch: -1, ...(await attempt(init, translationFor(context, 4))) }
+  // The state machine validates the id and the timeout, and it knows the cluster's limit for the timeout.
+  const isValidId = Boolean(name) && name!.length <= limits.nameBytesMax
+  const translation = {
+    ...translationFor(context, 4),
+    ...(isValidId && { Validation: Code.invalidTransactionTimeout }),
+  }
+  return { producerEpoch: -1, ...(await attempt(init, translation)) }
 }
 
 /** Adds partitions to a producer's transaction. If one partition cannot be added, none is. */

@@ -1,8 +1,10 @@
 /** `meshmq store`: creates, shows and deletes key-value stores, and reads and writes their keys. */
+
 import type { Command } from 'commander'
 import type { Store, StoreOptions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
 import { confirm } from '../io/confirm.ts'
@@ -36,7 +38,7 @@ export function addStoreCommands(program: Command): void {
   addReadOptions(list.addHelpText('after', example('meshmq store ls'))).action(listStores)
   const declare = named('declare', 'create a store, or raise its limits', 'settings --max-keys 1000')
     .alias('create')
-    .option('--max-keys <n>', 'the most keys (default: 100000)', parseInteger(1, limits.keysMax))
+    .option('--max-keys <n>', 'the most keys (default: 100000)', parseInteger(1, clusterLimits.storeKeys.highest))
     .option('--max-bytes <size>', 'the most bytes of keys and values (default: 64MiB)', parseSize)
   addSessionOptions(declare).action((name: string, options: SessionOptions & StoreOptions) =>
     withStore(name, options, (each) => each.declare({ maxKeys: options.maxKeys, maxBytes: options.maxBytes })),

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import { limits } from '../../../wire/limits.ts'
+import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { nameMatches } from '../io/name-pattern.ts'
@@ -56,7 +57,7 @@ export function addStreamCommands(program: Command): void {
     .option(
       '--max-keys <n>',
       'the most keys, with --keys or --latest (default: 100000)',
-      parseInteger(1, limits.keysMax),
+      parseInteger(1, clusterLimits.storeKeys.highest),
     )
     .addHelpText(
       'after',

@@ -375,6 +375,8 @@ export class Queries implements QueryHandler {
       }
       case 'exchanges':
         return listOf(exchangeRows(machine, permissions, query.after), query)
+      case 'limits':
+        return machine.limits()
       case 'virtualHosts': {
         if (name === '') return machine.routing.virtualHosts()
         const contents = machine.routing.virtualHostContents(name)

@@ -223,6 +223,11 @@ const firstVersions = {
    * protocols.
    */
   refusesLockOuts: 6,
+  /**
+   * Operators may set the limits of capacity, and errors at these limits name the command for that. The default limits
+   * on partitions and on the bindings of streams are higher.
+   */
+  hasClusterLimits: 6,
   /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
   hasConsumerGroups: 5,
   /** A queue may keep job results, and settle frames may carry a handler's progress, return value or error. */

@@ -120,6 +120,7 @@ export const Section = {
   transactionOffsets: 118,
   transactionRanges: 119,
   endpoints: 120,
+  limits: 210,
   /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,
   streamIds: 151,

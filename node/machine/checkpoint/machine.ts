@@ -1,5 +1,7 @@
-/** The versions, clocks and totals of the machine in a checkpoint, its deferred work, and the adapters' endpoints. */
+/** The versions, clocks and totals of the machine in a checkpoint, its deferred work, its limits, and the adapters' endpoints. */
+
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
 import { map } from './capture-steps.ts'
 import { integer, oneOf, text } from './columns.ts'
@@ -58,6 +60,15 @@ export const machineSections = {
       const kind = workSubjects[type]
       const about = kind === 'boot' ? into.boots[subject] : into[`${kind}s`].get(subject)
       into.state.work.push({ type, about: present(about, kind) } as Work)
+    },
+  }),
+  limits: table({
+    columns: { name: text, value: integer },
+    rows: ({ state }) =>
+      map(LIMIT_NAMES, (name) => (state.limits.has(name) ? { name, value: state.limits.get(name)! } : undefined)),
+    restore({ name, value }, { state }) {
+      ensure(limitProblem(name, value) === undefined, 'a limit is invalid')
+      state.limits.set(name as LimitName, value)
     },
   }),
   endpoints: table({

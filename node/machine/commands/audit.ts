@@ -38,7 +38,7 @@ const removals: readonly CommandType[] = [
   'addVirtualHost',
   'removeVirtualHost',
 ]
-/** The audited commands that exist since machine version 5. */
+/** The audited commands that exist since machine version 5 or later. */
 const laterChanges: readonly CommandType[] = [
   'removeMessages',
   'promoteMessages',
@@ -46,6 +46,7 @@ const laterChanges: readonly CommandType[] = [
   'setSchedule',
   'removeSchedule',
   'runSchedule',
+  'setLimit',
   'setRetention',
   'configureStream',
   'configureExchange',
@@ -68,6 +69,7 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['unbindExchange', 'exchange'],
   ['addVirtualHost', 'virtualHost'],
   ['removeVirtualHost', 'virtualHost'],
+  ['setLimit', 'limit'],
   ['listen', 'pattern'],
   ['joinConsumerGroup', 'group'],
   ['syncConsumerGroup', 'group'],
@@ -106,7 +108,9 @@ export function auditOf(
   return (code) => {
     if (!isReported(code)) return
     if (code === undefined && action === 'configureStream' && fields.validateOnly === true) return
-    const detail = state.rules.auditsRemovals ? (bindingText(fields) ?? accessKeyText(fields)) : undefined
+    const detail = state.rules.auditsRemovals
+      ? (bindingText(fields) ?? accessKeyText(fields) ?? limitText(fields))
+      : undefined
     effects.push({
       type: 'audited',
       to,
@@ -195,6 +199,11 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
     return `pattern ${quoted(pattern)}`
   if (type !== 'bindExchange' && type !== 'unbindExchange') return undefined
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`
+}
+
+function limitText({ type, value }: Fields): string | undefined {
+  if (type !== 'setLimit') return undefined
+  return value === null ? 'default' : typeof value === 'number' ? `value ${value}` : undefined
 }
 
 /** Names the access keys that the command adds and removes, if any. */

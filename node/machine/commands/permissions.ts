@@ -149,6 +149,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   limitChannel: nothing,
   listen: (state, session, fields) => denyPattern(state, session, 'respond', fields),
   unlisten: nothing,
+  setLimit: (state, session) => deny(state, session, 'admin'),
   closeSession: nothing,
   setUser: (state, session, fields) =>
     isOwnPassword(state, session, fields) ? undefined : deny(state, session, 'admin'),

@@ -11,6 +11,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
+import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
 import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
@@ -70,8 +71,8 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   const existing = context.state.queues.get(name)
   if (existing === undefined) {
     if (context.state.streams.has(name)) return precondition(`'${name}' is the name of a stream`)
-    if (context.state.queues.size >= limits.queuesMax)
-      return limitExceeded(`there are ${limits.queuesMax} queues already`)
+    const limit = clusterLimit(context.state, 'queues')
+    if (context.state.queues.size >= limit) return atLimit(context.state, 'queues', `there are ${limit} queues already`)
     const most = limitOf(context.state.rules, 'exclusiveQueuesPerSessionMax')
     if (exclusive && session.exclusiveQueues.size >= most) {
       return limitExceeded(`the session has ${most} exclusive queues already`)

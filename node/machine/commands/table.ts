@@ -13,6 +13,7 @@ import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
 import { bindExchange, configureExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
 import { declareGroup, seekGroup } from './groups.ts'
+import { setLimit } from './limits.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
 import {
@@ -106,6 +107,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   unlisten: { apply: unlisten },
   setUser: { apply: setUser, machineVersion: 4 },
   removeUser: { apply: removeUser, machineVersion: 4 },
+  setLimit: { apply: setLimit, machineVersion: 6 },
   ...protocolCommands,
   closeSession: {
     apply: () => undefined,

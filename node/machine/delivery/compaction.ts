@@ -3,7 +3,9 @@
  * need. Each store has its own limits. Compacted streams share cluster-wide limits, and may also have a retention by
  * age and size.
  */
+
 import { limits } from '../../../wire/limits.ts'
+import { raisedLimit } from '../base/cluster-limits.ts'
 import {
   AGE_CHECK_MS_MIN,
   ALL_REPLACED_MAX,
@@ -159,19 +161,21 @@ function removedRow({ retention }: Stream, compacted: CompactedMessages, nowMs: 
 
 /** Returns a replaced message or a tombstone that can be dropped, because it is old or the limits need the space. */
 function needlessRow(
-  { streamTotals }: State,
+  state: State,
   stream: Stream,
   compacted: CompactedMessages,
   nowMs: number,
 ): CompactedRow | undefined {
   const { oldestReplaced: replaced, oldestTombstone: tombstone } = compacted
-  const { compactedRows, compactedBytes, compactedReplaced } = streamTotals
+  const { compactedRows, compactedBytes, compactedReplaced } = state.streamTotals
   const hasTooManyKeys =
     stream.kind === 'compacted'
-      ? compactedRows - compactedReplaced > limits.compactedKeysMax
+      ? compactedRows - compactedReplaced > raisedLimit(state, 'compactedKeys')
       : exceedsKeys(stream, compacted, 0)
   const isTooLarge =
-    stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : compacted.bytes > stream.maxBytes
+    stream.kind === 'compacted'
+      ? compactedBytes > raisedLimit(state, 'compactedBytes')
+      : compacted.bytes > stream.maxBytes
   if (replaced !== undefined) {
     const hasTooMany =
       stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && compacted.replaced > REPLACED_KEPT_MIN

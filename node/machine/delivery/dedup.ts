@@ -12,6 +12,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
 import type { RememberedId } from '../../../wire/model/queued-message.ts'
+import { atLimit, clusterLimit, raisedLimit } from '../base/cluster-limits.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
 import { DedupKey } from '../state/dedup/key.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -54,20 +55,25 @@ export function dedupProblem(
 ): Rejection | undefined {
   const excess = user === '' ? undefined : excessOfUser(state, user, count, characters)
   const { dedup } = state
-  const isTight = dedup.size + count > limits.dedupIdsMax || dedup.characters + characters > limits.dedupCharactersMax
+  const isTight =
+    dedup.size + count > clusterLimit(state, 'dedupIds') || dedup.characters + characters > limits.dedupCharactersMax
   return excess ?? (isTight ? excessOfCluster(state, count, characters) : undefined)
 }
 
 /** Checks the cluster's limits for dedup ids, without counting ids that were released but still await removal. */
-function excessOfCluster({ dedup }: State, count: number, characters: number): Rejection | undefined {
+function excessOfCluster(state: State, count: number, characters: number): Rejection | undefined {
+  const { dedup } = state
   const { released } = dedup.accounts
-  const { dedupIdsMax, dedupCharactersMax } = limits
-  if (dedup.size - released.ids + count > dedupIdsMax) {
-    return { code: 'LimitExceeded', message: `the cluster remembers ${dedupIdsMax} ids of messages already` }
+  const most = clusterLimit(state, 'dedupIds')
+  if (dedup.size - released.ids + count > most) {
+    return atLimit(state, 'dedupIds', `the cluster remembers ${most} ids of messages already`)
   }
+  // The limit on the ids' total length grows with the limit on their number.
+  const dedupIdsMax = raisedLimit(state, 'dedupIds')
+  const dedupCharactersMax = Math.floor(limits.dedupCharactersMax * (dedupIdsMax / limits.dedupIdsMax))
   if (dedup.characters - released.characters + characters > dedupCharactersMax) {
     const message = `the ids of messages that the cluster remembers have ${dedupCharactersMax} characters already`
-    return { code: 'LimitExceeded', message }
+    return atLimit(state, 'dedupIds', message)
   }
   // Released ids use memory until a sweep frees their rows. So the table as a whole is limited to twice the limits, in
   // case ids are released faster than they are swept.

@@ -4,9 +4,11 @@
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { readKeyWrite } from '../../../wire/model/stream.ts'
+import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { atLimit, clusterLimit, raisedLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
@@ -101,13 +103,15 @@ export class KeyWrites {
     this.#compactedKeys += Number(isNew)
     this.#compactedBytes += moreBytes
     // Even an overwrite needs a limit, because in a Kafka transaction both values are kept until the transaction ends.
-    const keysMax = isNew ? limits.compactedKeysMax : 2 * limits.compactedKeysMax
-    const bytesMax = moreBytes > 0 ? limits.compactedBytesMax : 2 * limits.compactedBytesMax
-    if (compactedValues + this.#compactedKeys > keysMax) {
-      return full(`the compacted streams would have more than ${limits.compactedKeysMax} keys`)
+    const state = this.#state
+    const [keysMax, bytesMax] = [clusterLimit(state, 'compactedKeys'), clusterLimit(state, 'compactedBytes')]
+    if (compactedValues + this.#compactedKeys > (isNew ? keysMax : 2 * raisedLimit(state, 'compactedKeys'))) {
+      return atLimit(state, 'compactedKeys', `the compacted streams would have more than ${keysMax} keys`)
     }
-    if (compactedValueBytes + this.#compactedBytes <= bytesMax) return undefined
-    return full(`the values of the compacted streams would have more than ${limits.compactedBytesMax} bytes`)
+    const allowedBytes = moreBytes > 0 ? bytesMax : 2 * raisedLimit(state, 'compactedBytes')
+    if (compactedValueBytes + this.#compactedBytes <= allowedBytes) return undefined
+    const problem = `the values of the compacted streams would have more than ${bytesMax} bytes`
+    return atLimit(state, 'compactedBytes', problem)
   }
 
   /**
@@ -159,15 +163,23 @@ export class KeyWrites {
     const moreCharacters = planned.moreCharacters + planned.delayedCharacters + key.length
     const characters = (compacted?.valueCharacters ?? stream.keys!.characters) + moreCharacters
     const also = isLater || planned.delayed > 0 ? ', with its delayed messages' : ''
-    if (moreKeys > 0 && keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys${also}, which is its maxKeys`)
+    if (moreKeys > 0 && keys >= maxKeys) {
+      return this.#full(stream, 'redisKeys', `'${name}' has ${maxKeys} keys${also}, which is its maxKeys`)
+    }
     if (moreKeys > 0 && characters > charactersMaxOf(stream)) {
-      return full(
+      return this.#full(
+        stream,
+        'redisKeys',
         `the keys of '${name}' would have more than ${charactersMaxOf(stream)} characters${also}; raise its maxKeys`,
       )
     }
     const addedBytes = moreBytes + planned.delayedBytes
     if ((isLater ? addedBytes : moreBytes) > 0 && planned.bytes + addedBytes > maxBytes) {
-      return full(`the values of '${name}' would have more than ${maxBytes} bytes${also}, which is its maxBytes`)
+      return this.#full(
+        stream,
+        'redisBytes',
+        `the values of '${name}' would have more than ${maxBytes} bytes${also}, which is its maxBytes`,
+      )
     }
     if (isLater) {
       planned.delayed++
@@ -181,6 +193,11 @@ export class KeyWrites {
     planned.moreKeys += moreKeys
     planned.bytes += moreBytes
     return undefined
+  }
+
+  /** Builds the rejection at a limit of the stream. For Redis's store, that is the cluster's limit `ofRedis`. */
+  #full({ name }: Stream, ofRedis: LimitName, message: string): Rejection {
+    return name === VALUE_STORE ? atLimit(this.#state, ofRedis, message) : full(message)
   }
 
   #plannedFor(stream: Stream): Planned {

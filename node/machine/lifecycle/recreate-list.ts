@@ -2,8 +2,9 @@
  * A list that a Redis push has created is deleted when it is empty. A redrive of its dead letters creates the list
  * again, as a push would.
  */
-import { limits } from '../../../wire/limits.ts'
+
 import type { MessageRange } from '../backlog/order-key.ts'
+import { clusterLimit } from '../base/cluster-limits.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue } from '../state/state.ts'
@@ -18,7 +19,8 @@ export function recreateList(context: ApplyContext, letter: MessageRange | undef
   const { state } = context
   const record = letter?.metadata?.deaths[0]
   if (record?.pushedAt === undefined || state.streams.has(record.queue) || context.spareIds <= 0) return undefined
-  if (state.queues.size >= limits.queuesMax || quotaRejection(state, user, 'queues') !== undefined) return undefined
+  if (state.queues.size >= clusterLimit(state, 'queues') || quotaRejection(state, user, 'queues') !== undefined)
+    return undefined
   const queue = createQueue(context, record.queue, true, undefined, user, context.takeSpareId())
   queue.isTransient = true
   queue.pushedAt = record.pushedAt

@@ -14,6 +14,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
@@ -913,6 +914,8 @@ export class State {
   readonly redrives = new Map<number, Redrive>()
   /** Settings of queues that an operator has set. */
   readonly overrides = new Overrides()
+  /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
+  readonly limits = new Map<LimitName, number>()
   readonly users = new Users()
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()

@@ -3,6 +3,7 @@ import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
 export class StreamTotals {
+  partitions = 0
   /** The number of ranges in all tails, and their size as segment records. */
   tailRanges = 0
   tailBytes = 0

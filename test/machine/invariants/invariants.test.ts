@@ -109,6 +109,7 @@ function addStream(state: State, name = 's'): Stream {
   const envelope = { topic: 't', exchange: undefined, key: undefined, priority: undefined }
   for (const index of [1, 2]) partition.append({ index, position: 0, count: 1, bytes: 10, envelope }, 0, 0)
   stream.partitions.push(partition)
+  state.streamTotals.partitions++
   state.streams.set(name, stream)
   state.streamTotals.count(partition, 1)
   return stream

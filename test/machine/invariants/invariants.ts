@@ -37,6 +37,7 @@ import {
 } from '../../../node/machine/state/state.ts'
 import { StreamTotals } from '../../../node/machine/stream/totals.ts'
 import { defaults, limits } from '../../../wire/limits.ts'
+import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { phaseViolations, totalViolations } from './kafka.ts'
 import { keyspaceViolations } from './redis.ts'
 
@@ -582,6 +583,7 @@ export const invariants: readonly Invariant[] = [
     sentence: 'a stream has a name of its own, keeps no more than its retention allows, and its runs and timers agree',
     *violations({ streams, queues, streamTotals, streamBindings, timeMs }) {
       const totals = new StreamTotals()
+      for (const { partitions } of streams.values()) totals.partitions += partitions.length
       let bindings = 0
       for (const stream of streams.values()) {
         const { name, partitions, retention, delays } = stream
@@ -658,7 +660,9 @@ export const invariants: readonly Invariant[] = [
           const counted = [latest.rows.size, latest.bytes, latest.values, latest.pending, latest.valueBytes]
           // Only tombstones may exceed the limits.
           const isOver = rows.length > maxKeys + (latest.replaced > 0 ? 0 : TOMBSTONES_EXTRA) || latest.bytes > maxBytes
-          const hasWork = (maxBytes > 0 && isOver) || (pending[0]?.offset ?? stable) < stable
+          // An operator may lower the limits of Redis's store below its values.
+          const mayStay = name === VALUE_STORE && latest.replaced === 0
+          const hasWork = (maxBytes > 0 && isOver && !mayStay) || (pending[0]?.offset ?? stable) < stable
           if (counts.join() !== counted.join() || (hasWork && !isDue)) yield `the values of '${name}'`
           if (!isDue && ageCheck.atMs > latestDueMs(state, stream, latest)) yield `the timer of '${name}'`
         }

@@ -1,6 +1,7 @@
 /** The commands of clients in the reference model. */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { setLimit } from './cluster-limits.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
 import { dropDetached, settleDetached, take } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
@@ -61,7 +62,7 @@ export function applyCommand(
     /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions|configureExchange)$/.test(command.type)
   )
     return invalid('no such command')
-  if (model.machineVersion < 6 && command.type.endsWith('StreamReader')) return invalid('no such command')
+  if (model.machineVersion < 6 && /StreamReader$|^setLimit$/.test(command.type)) return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
@@ -109,6 +110,8 @@ export function applyCommand(
     case 'addVirtualHost':
     case 'removeVirtualHost':
       return applyHostCommand(model, command)
+    case 'setLimit':
+      return setLimit(model, command)
     case 'setUser':
       return setUser(model, session, command)
     case 'removeUser':

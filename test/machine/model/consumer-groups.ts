@@ -1,8 +1,10 @@
 /** Consumer groups in the reference model. It has no timers: each entry looks at all deadlines. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { KafkaGroupCommand, MemberIdentity } from '../../../wire/model/consumer-group.ts'
+import { excessOfCluster } from './cluster-limits.ts'
 import { queueNameProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf } from './quotas.ts'
@@ -194,7 +196,8 @@ function join(
   if (!fits) return 'InconsistentProtocol'
   const same = known?.members.find((each) => each.id === id)
   if (isNew && same !== undefined) return 'Validation'
-  if (known === undefined && excessOf(model, session.user, 'queues') !== undefined) return 'LimitExceeded'
+  if (known === undefined && (excessOfCluster(model, 'consumerGroups') ?? excessOf(model, session.user, 'queues')))
+    return 'LimitExceeded'
   const group = known ?? create(model, session, command.group)
   const settings = { protocols, sessionTimeoutMs, rebalanceTimeoutMs }
 
@@ -261,7 +264,8 @@ function commit(
   if (code !== undefined) return code
   if (known?.state === 'syncing') return 'Rebalancing'
   if (offsets.length === 0) return undefined
-  if (known === undefined && excessOf(model, session.user, 'queues') !== undefined) return 'LimitExceeded'
+  if (known === undefined && (excessOfCluster(model, 'consumerGroups') ?? excessOf(model, session.user, 'queues')))
+    return 'LimitExceeded'
   const group = known ?? create(model, session, command.group)
   group.retentionMs = without(group, offsets).length > 0 ? Math.max(group.retentionMs, retentionMs) : retentionMs
   for (const offset of offsets) group.offsets = [...without(group, [offset]), offset]

@@ -10,6 +10,7 @@ import type {
   SettingChanges,
   StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
+import { excessOfCluster } from './cluster-limits.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
 import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from './defaults.ts'
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
@@ -130,7 +131,9 @@ export function declare(
 }
 
 function obstacleToCreation(model: ModelState, { user }: ModelSession, name: string): CommandResult | undefined {
-  return model.streamNamed(name) ? { code: 'Precondition', message: ANY_TEXT } : excessOf(model, user, 'queues')
+  return model.streamNamed(name)
+    ? { code: 'Precondition', message: ANY_TEXT }
+    : (excessOfCluster(model, 'queues') ?? excessOf(model, user, 'queues'))
 }
 
 export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {

@@ -458,6 +458,7 @@ export class ModelState {
   schedules: ModelSchedule[] = []
   consumerGroups: ModelConsumerGroup[] = []
   virtualHosts: string[] = []
+  readonly limits: Record<string, number | undefined> = {}
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
     { name: 'amq.match', kind: 'headers' },

@@ -3,6 +3,7 @@
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { excessOfCluster } from './cluster-limits.ts'
 import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
@@ -123,7 +124,9 @@ function declare(
     (model.queueNamed(name) && rejected('Precondition')) ??
     ('code' in keyLimits
       ? keyLimits
-      : (lockOut ?? excessOfStream(model, session.user, known, { ...keyLimits, partitions }))) ??
+      : (excessOfCluster(model, 'partitions', partitions - (known?.partitions.length ?? 0)) ??
+        lockOut ??
+        excessOfStream(model, session.user, known, { ...keyLimits, partitions }))) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
   if (rejection !== undefined || command.validateOnly) return rejection
   const empty = {

@@ -118,6 +118,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'setUser':
       return has(model, session, 'admin') || isOwnPassword(model, session, command)
     case 'removeUser':
+    case 'setLimit':
     case 'addVirtualHost':
     case 'removeVirtualHost':
       return has(model, session, 'admin')

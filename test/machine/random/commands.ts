@@ -2,7 +2,9 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { isFull } from '../model/capacity.ts'
+import { limitUsageOf } from '../model/cluster-limits.ts'
 import { groupsOf, unreadBy } from '../model/groups.ts'
 import { type ModelCommand, type ModelMessage, NO_SESSION } from '../model/state.ts'
 import { consumerGroupRows } from './consumer-groups.ts'
@@ -160,6 +162,12 @@ export const commandRows: Rows<ModelCommand> = {
     const own = model.listeners.filter((each) => each.session === session)
     return { listener: random.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
   },
+  setLimit: ({ random, model }) => {
+    const [limit, used] = random.pick(Object.entries(limitUsageOf(model)))!
+    // The limit is often just reached, or below the present use. It is soon reset, so that the log stays varied.
+    const isSet = model.limits[limit] !== undefined
+    return { limit: limit as LimitName, value: isSet ? null : Math.max(0, used + random.oneOf(-1, 0, 1, 2)) }
+  },
   reportPositions: () => ({}),
   closeSession: () => ({}),
 }
@@ -210,6 +218,7 @@ const weights = {
   syncConsumerGroup: 1.5,
   commitOffsets: 2,
   removeUser: 0.5,
+  setLimit: 0.5,
   removeVirtualHost: 1,
   closeSession: 0.7,
 }

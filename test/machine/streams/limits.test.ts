@@ -14,7 +14,7 @@ import { small, streamScene } from '../support/stream-scene.ts'
 import { readAll } from '../support/streams.ts'
 import { codeOf, typesOf, World } from '../support/world.ts'
 
-/** As many streams as there may be, all on one topic. */
+/** A thousand streams, all on one topic. */
 function withAllStreams() {
   const scene = streamScene(new World())
   for (let i = 0; i < limits.partitionsMax; i++) scene.declare(`s.${i}`)
@@ -29,6 +29,7 @@ describe('all streams together', () => {
   it('have a limited number of partitions', () => {
     const { world, client, declare } = streamScene(new World())
     const most = limits.partitionsMax
+    client.control({ type: 'setLimit', limit: 'partitions', value: most })
     expect(codeOf(declare('s', {}, most + 1))).toBe('Validation')
     declare('s', {}, most - 2)
     expect(codeOf(declare('other', {}, 3))).toBe('LimitExceeded')
@@ -42,6 +43,7 @@ describe('all streams together', () => {
   it('have a limited number of bindings, and so has each of them', () => {
     const { world, client } = streamScene(new World())
     const most = limits.bindingsPerStreamMax
+    client.control({ type: 'setLimit', limit: 'streamBindings', value: limits.streamBindingsMax })
     const patterns = (count: number) => Array.from({ length: count }, (_, i) => `p.${i}`)
     const declare = (stream: string, count: number) =>
       codeOf(client.control({ type: 'declareStream', stream, retention: {}, bind: patterns(count) }))

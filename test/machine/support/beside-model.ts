@@ -11,6 +11,7 @@ import { type ChangeableSettings, type QueueSettingName, queueSettings } from '.
 import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
+import { limitUsageOf } from '../model/cluster-limits.ts'
 import { followTies } from '../model/deliveries.ts'
 import { type CursorOf, unreadBy } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
@@ -388,6 +389,7 @@ function compareUsers(machine: Machine, model: Model): void {
   })
   expectEqual(users, model.users)
   for (const { name } of users) expectEqual(machine.users.usage(name), usageOf(model, name))
+  expectFields(Object.fromEntries(machine.limits().map(({ name, used }) => [name, used])), limitUsageOf(model))
 }
 
 function compareSessions(machine: Machine, model: Model): void {

@@ -140,6 +140,7 @@ export function largeState(size: number) {
       settlements: receipts.map((receipt) => ({ ...receipt, action, ms: DAY_MS })),
     })),
     reportPositions: [{}],
+    setLimit: [{ limit: 'redisKeys', value: 1_000_000 }],
     limitChannel: [{ channel: 1, prefetch: 1 }],
     declareQueue: [{ queue: 'new' }],
     pauseQueue: [{ queue: 'busy' }],

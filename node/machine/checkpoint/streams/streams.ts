@@ -220,6 +220,7 @@ function* spansOf(partition: Partition): Iterable<readonly [producer: number, It
 export function finishStreams({ state, delayTimers }: Restoration): void {
   for (const [stream, times] of delayTimers) {
     ensure(stream.partitions.length > 0, `the stream '${stream.name}' has no partition`)
+    state.streamTotals.partitions += stream.partitions.length
     for (const partition of stream.partitions) {
       const { first, next, segments, tail } = partition
       const isWhole = (segments.at(-1)?.next ?? tail.first) === tail.first

@@ -1,6 +1,8 @@
 /** The bindings of streams to topics, and their limits. */
+
 import { limits } from '../../../../wire/limits.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -27,8 +29,9 @@ export function newBindings(
   if ((stream?.bindings.size ?? 0) + added.length > most) {
     return limitExceeded(`the stream would have more than ${most} bindings`)
   }
-  if (state.streamBindings.size + added.length <= limits.streamBindingsMax) return added
-  return limitExceeded(`all streams together would have more than ${limits.streamBindingsMax} bindings`)
+  const limit = clusterLimit(state, 'streamBindings')
+  if (added.length === 0 || state.streamBindings.size + added.length <= limit) return added
+  return atLimit(state, 'streamBindings', `all streams together would have more than ${limit} bindings`)
 }
 
 export function problemOfPattern(pattern: Value): string | undefined {

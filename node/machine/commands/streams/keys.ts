@@ -2,11 +2,14 @@
  * Validates the settings of `declareStream` that make a stream track its keys. Each such stream reserves its `maxKeys`
  * and `maxBytes` from the limits of the cluster.
  */
+
 import { defaults, limits } from '../../../../wire/limits.ts'
+import { clusterLimits } from '../../../../wire/model/cluster-limits.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
-import { invalid, isIn, limitExceeded, precondition } from '../result.ts'
+import { invalid, isIn, precondition } from '../result.ts'
 
 /**
  * The most keys and bytes that a stream may hold. `maxKeys` is 0 if the stream tracks no keys. `maxBytes` is 0 unless
@@ -22,7 +25,7 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   const { maxKeys, maxBytes, partitions = 1 } = fields
   const isStore = fields.latest === true
   const wantsKeys = isStore || fields.keys === true
-  const problem = problemOf(fields, isStore, wantsKeys)
+  const problem = problemOf(state, fields, isStore, wantsKeys)
   if (problem !== undefined) return invalid(problem)
   const had = { maxKeys: known?.maxKeys ?? 0, maxBytes: known?.maxBytes ?? 0 }
   if (wantsKeys && (known === undefined ? fields.compacted === true : known.kind === 'compacted')) {
@@ -43,21 +46,26 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
     maxBytes: isStore ? grown(maxBytes, had.maxBytes, defaults.maxBytes) : 0,
   }
   state.walked += state.streams.size
-  for (const [name, most] of [['maxKeys', limits.keysMax] as const, ['maxBytes', limits.latestBytesMax] as const]) {
+  for (const [name, limit] of [['maxKeys', 'storeKeys'] as const, ['maxBytes', 'storeBytes'] as const]) {
+    const most = clusterLimit(state, limit)
     const reserved = [...state.streams.values()].reduce((sum, stream) => sum + stream[name], 0)
-    if (reserved - had[name] + wanted[name] <= most) continue
-    return limitExceeded(`streams and stores have reserved ${reserved} of ${most} for ${name}; declare a lower ${name}`)
+    if (wanted[name] === had[name] || reserved - had[name] + wanted[name] <= most) continue
+    const problem = `streams and stores have reserved ${reserved} of ${most} for ${name}; declare a lower ${name}`
+    return atLimit(state, limit, problem)
   }
   return wanted
 }
 
-function problemOf({ maxKeys, maxBytes, retention }: Fields, isStore: boolean, wantsKeys: boolean): string | undefined {
+function problemOf({ rules }: State, fields: Fields, isStore: boolean, wantsKeys: boolean): string | undefined {
+  const { maxKeys, maxBytes, retention } = fields
+  const keysMax = rules.hasClusterLimits ? clusterLimits.storeKeys.highest : limits.keysMax
+  const bytesMax = rules.hasClusterLimits ? clusterLimits.storeBytes.highest : limits.latestBytesMax
   if (isStore && Object.keys(retention as object).length > 0) return "the retention 'latest' has no other limits"
-  if (maxKeys !== undefined && !(wantsKeys && isIn(maxKeys, limits.keysMax))) {
-    return `maxKeys needs keys, and must be a whole number from 1 to ${limits.keysMax}`
+  if (maxKeys !== undefined && !(wantsKeys && isIn(maxKeys, keysMax))) {
+    return `maxKeys needs keys, and must be a whole number from 1 to ${keysMax}`
   }
-  if (maxBytes !== undefined && !(isStore && isIn(maxBytes, limits.latestBytesMax))) {
-    return `maxBytes needs the retention 'latest', and must be a whole number from 1 to ${limits.latestBytesMax}`
+  if (maxBytes !== undefined && !(isStore && isIn(maxBytes, bytesMax))) {
+    return `maxBytes needs the retention 'latest', and must be a whole number from 1 to ${bytesMax}`
   }
   return undefined
 }

@@ -10,6 +10,7 @@ import {
   type RetentionLimits,
   retentionProblem,
 } from '../../../../wire/model/stream.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { releaseDedupIds } from '../../delivery/dedup.ts'
 import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
@@ -23,7 +24,7 @@ import { quotaRejection, reservationRejection } from '../../state/quotas.ts'
 import { keepKeys, type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
 import { Partition } from '../../stream/partition.ts'
 import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDefaults } from '../defaults.ts'
-import { type Command, type CommandResult, invalid, isIn, limitExceeded, precondition } from '../result.ts'
+import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
 import { deletionRejection } from '../settings.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
 import { keyLimitsOf } from './keys.ts'
@@ -61,8 +62,9 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const keyLimits = keyLimitsOf(state, known, fields)
   if ('code' in keyLimits) return keyLimits
   const morePartitions = Math.max(0, partitions - (known?.partitions.length ?? 0))
-  if (morePartitions > 0 && partitionCount(state) + morePartitions > limits.partitionsMax) {
-    return limitExceeded(`all streams together would have more than ${limits.partitionsMax} partitions`)
+  const most = clusterLimit(state, 'partitions')
+  if (morePartitions > 0 && partitionCount(state) + morePartitions > most) {
+    return atLimit(state, 'partitions', `all streams together would have more than ${most} partitions`)
   }
   const lockOut = known !== undefined && morePartitions > 0 ? lockOutByPartitions(state, known) : undefined
   if (lockOut !== undefined) return lockOut
@@ -87,6 +89,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if ((patterns as string[]).includes(name) && !caller.names.includes('binding')) markChosen(stream, ['binding'])
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
+  state.streamTotals.partitions += morePartitions
   setCompacted(stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
   if (keyLimits.maxKeys > 0) keepKeys(stream, keyLimits.maxKeys, keyLimits.maxBytes)
   for (const pattern of added) bindStream(state, stream, pattern)
@@ -262,6 +265,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.protocols.beforeDeletion(state, stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
+  state.streamTotals.partitions -= stream.partitions.length
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
@@ -336,10 +340,9 @@ function addStream(state: State, stream: Stream): Stream {
 }
 
 export function partitionCount(state: State): number {
-  state.walked += state.streams.size
-  let count = 0
-  for (const { partitions } of state.streams.values()) count += partitions.length
-  return count
+  // Earlier machine versions counted the partitions in a loop, and charged that work to the entry.
+  if (!state.rules.hasClusterLimits) state.walked += state.streams.size
+  return state.streamTotals.partitions
 }
 
 function retentionOf(limits: RetentionLimits): Retention {

@@ -2,8 +2,10 @@
  * The state machine's side of Kafka's InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn
  * requests.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
 import { type Command, type CommandResult, invalid, isIn, isName, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
@@ -28,8 +30,10 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
   const { name, timeoutMs, producer: id, epoch } = fields
   if (name === undefined) return newProducer(context, session, '', 0)
   if (!isName(name)) return invalid(`a transactional id must have 1 to ${limits.nameBytesMax} characters`)
-  if (!isIn(timeoutMs, limits.transactionMsMax)) {
-    return invalid(`the timeout of a transaction must be from 1 to ${limits.transactionMsMax} milliseconds`)
+  const most = clusterLimit(state, 'transactionMs')
+  if (!isIn(timeoutMs, most)) {
+    const problem = `the timeout of a transaction must be from 1 to ${most} milliseconds`
+    return invalid(atLimit(state, 'transactionMs', problem).message)
   }
   const known = kafkaOf(state).producers.byName.get(name)
   if (known === undefined) return newProducer(context, session, name, timeoutMs)

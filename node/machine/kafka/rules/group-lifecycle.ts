@@ -1,5 +1,7 @@
 /** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
+
 import { limits } from '../../../../wire/limits.ts'
+import { limitRejection } from '../../base/cluster-limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
 import { excess } from '../../commands/result.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
@@ -52,7 +54,10 @@ export function existingGroup(state: State, session: Session, fields: Fields): K
 export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
   if (more === 0) return undefined
   const { size } = kafkaOf(state).consumerGroups.byName
-  return excess(size, more, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, user, 'queues', more)
+  return (
+    limitRejection(state, 'consumerGroups', size, more, 'consumer groups') ??
+    quotaRejection(state, user, 'queues', more)
+  )
 }
 
 /**

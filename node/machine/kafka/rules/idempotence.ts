@@ -1,6 +1,7 @@
 /** Checks the sequence numbers in the Produce requests of idempotent producers, and forgets idle producers. */
+
 import { type BatchProducer, SEQUENCE_END } from '../../../../wire/frames/batch.ts'
-import { limits } from '../../../../wire/limits.ts'
+import { atLimit, clusterLimit, raisedLimit } from '../../base/cluster-limits.ts'
 import {
   AGE_CHECK_MS_MIN,
   BATCHES_REMEMBERED,
@@ -80,7 +81,7 @@ export function rememberBatch(
   if (known === undefined) kafkaOf(state).producers.rows++
   const earlier = known?.stream === stream && known.epoch === epoch ? known.batches.slice(1 - BATCHES_REMEMBERED) : []
   producer.partitions.set(key, { stream, epoch, batches: [...earlier, batch] })
-  if (producer.partitions.size >= 2 * limits.partitionsMax) forgetDeletedStreams(state, producer)
+  if (producer.partitions.size >= 2 * raisedLimit(state, 'partitions')) forgetDeletedStreams(state, producer)
   kafkaOf(state).producers.touch(producer, state.timeMs)
 }
 
@@ -102,21 +103,24 @@ export function addProducer(state: State, id: number, user: string, name: string
 }
 
 /**
- * Evicts idle producers until `rows` more rows fit within `limits.producerRowsMax`. Each producer takes one row, and
+ * Evicts idle producers until `rows` more rows fit within the limit `producers`. Each producer takes one row, and
  * one more for each partition that it has written to. Returns a rejection if eviction does not free enough.
  */
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const [{ producers }, { timeMs }] = [kafkaOf(state), state]
+  const limit = clusterLimit(state, 'producers')
+  // After the limit was lowered, evicting all producers above it would be too much work for one entry.
+  const most = state.rules.hasClusterLimits ? Math.max(limit, producers.rows) : limit
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {
       const isIdle = producer.usedMs + PRODUCER_KEPT_MS_MIN <= timeMs && producer.transaction === undefined
-      if (producers.rows + rows <= limits.producerRowsMax || !isIdle) break
+      if (producers.rows + rows <= most || !isIdle) break
       producers.remove(producer)
     }
   }
-  if (producers.rows + rows <= limits.producerRowsMax) return undefined
-  const most = `${limits.producerRowsMax} producers and partitions of producers`
-  return { code: 'Overloaded', message: `the cluster has ${most} that were used in the last 15 minutes` }
+  if (producers.rows + rows <= most) return undefined
+  const problem = `the cluster has ${limit} producers and partitions of producers that were used in the last 15 minutes`
+  return { ...atLimit(state, 'producers', problem), code: 'Overloaded' }
 }
 
 /** Forgets up to `most` producers whose idle time has run out. Returns how many it forgot. */

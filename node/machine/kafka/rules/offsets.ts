@@ -2,11 +2,13 @@
  * The committed offsets of Kafka groups: the state machine's side of OffsetCommit and OffsetDelete. Commits are fenced
  * here, so a member of a previous generation cannot overwrite an offset.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import { memberRejection, type PartitionOffset, staleGeneration } from '../../../../wire/model/consumer-group.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { limitRejection } from '../../base/cluster-limits.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
-import { excess, invalid, isIn } from '../../commands/result.ts'
+import { invalid, isIn } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
@@ -208,7 +210,7 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
   }
   return (
     excessOfGroups(state, user, addedGroups) ??
-    excess(consumerGroups.offsets, addedOffsets, limits.committedOffsetsMax, 'committed offsets')
+    limitRejection(state, 'committedOffsets', consumerGroups.offsets, addedOffsets, 'committed offsets')
   )
 }
 

@@ -133,3 +133,12 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
   if (committed.size === 0) state.timers.stop(kafkaOf(state).committedRelease)
   return work
 }
+
+/** How long the oldest open transaction has been open, milliseconds. */
+export function oldestTransactionMs(state: State): number {
+  let oldestMs = 0
+  for (const { transaction, timeoutMs } of kafkaOf(state).producers.named.values()) {
+    if (transaction !== undefined) oldestMs = Math.max(oldestMs, state.timeMs - transaction.timeout.atMs + timeoutMs)
+  }
+  return Math.round(oldestMs)
+}

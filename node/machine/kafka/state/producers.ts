@@ -102,7 +102,7 @@ export class Producers {
    * to their topics.
    */
   readonly committed = new Deque<LoggedRange>()
-  /** The number of producers plus the number of their partitions, for `limits.producerRowsMax`. */
+  /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
   /**
    * The total number of partitions, groups, offsets and held-back message ranges in all open transactions, for

@@ -2,6 +2,7 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
+import { limitRejection } from '../../base/cluster-limits.ts'
 import { excess } from '../../commands/result.ts'
 import { partitionCount } from '../../commands/streams/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -66,23 +67,24 @@ export class Growth {
     const { groups, consumers, pending } = groupTotalsOf(state)
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
-      excess(state.queues.size, queues, limits.queuesMax, 'queues') ??
-      excess(
+      limitRejection(state, 'queues', state.queues.size, queues, 'queues') ??
+      limitRejection(
+        state,
+        'partitions',
         streams && partitionCount(state),
         streams && streams + Number(this.needsStore),
-        limits.partitionsMax,
         'streams and partitions',
       ) ??
       (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
       (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
-      excess(groups, this.#groups, limits.readerGroupsMax, 'Redis groups') ??
+      limitRejection(state, 'redisGroups', groups, this.#groups, 'Redis groups') ??
       excess(
         consumers,
         this.#consumers,
         limits.readerConsumersMax,
         'consumers in Redis groups; delete those that have ended',
       ) ??
-      excess(pending, this.#pending, limits.pendingEntriesMax, 'pending entries; acknowledge them') ??
+      limitRejection(state, 'redisPendingEntries', pending, this.#pending, 'pending entries; acknowledge them') ??
       excess(
         state.streamTotals.deletedSpans,
         this.#spans,

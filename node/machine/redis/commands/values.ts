@@ -17,7 +17,14 @@ import { visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 export function ensureStore(context: ApplyContext): Rejection | undefined {
   const { state } = context
   if (storeOf(state) !== undefined) return undefined
-  const result = declareStream(context, state.detached, { stream: VALUE_STORE, retention: {}, latest: true })
+  const { limits } = state
+  const result = declareStream(context, state.detached, {
+    stream: VALUE_STORE,
+    retention: {},
+    latest: true,
+    maxKeys: limits.get('redisKeys'),
+    maxBytes: limits.get('redisBytes'),
+  })
   context.nextId()
   return result !== undefined && 'code' in result ? result : undefined
 }

@@ -8,7 +8,7 @@ import { encodeFrameFor, entryOf, type TestFrame } from '../../support/frames.ts
 import { BOOT, opening } from './client.ts'
 
 export const PRODUCER_SECTIONS = [
-  Section.transactionIds,
+  ...[Section.transactionIds, Section.limits],
   ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
   ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
   ...[Section.transactionOffsets, Section.transactionRanges, Section.endpoints],
@@ -25,6 +25,10 @@ export function withProducers({ chunks }: Restart): Restart {
   const offsets = [{ stream, partition: 0, offset: 0, metadata: '' }]
   const commands: ControlCommand[] = [
     { type: 'initProducer', name, timeoutMs: 60_000 },
+    // The random log may have left these limits too low.
+    ...(['queues', 'partitions', 'consumerGroups'] as const).map(
+      (limit) => ({ type: 'setLimit', limit, value: 1_000 }) as const,
+    ),
     { type: 'declareStream', stream, retention: {}, compacted: true },
     { type: 'declareStream', stream: 'copied', retention: {}, bind: [stream] },
     { type: 'addToTransaction', ...named, partitions: [stream, 'copied'].map((each) => [each, 0]), group },

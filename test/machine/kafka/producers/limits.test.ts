@@ -110,6 +110,7 @@ it('At the limit of producers, new ones wait until others have been idle for 15 
 it('A producer that writes to one short-lived stream after the other does not use up the rows', () => {
   lower({ producerRowsMax: 10, partitionsMax: 3 })
   const { client, declare, newProducer, send } = producerScene()
+  client.control({ type: 'setLimit', limit: 'partitions', value: 3 })
   const producer = plain(newProducer(), 0)
   send(1, { producer })
   for (const stream of keys(12)) {

@@ -1,0 +1,79 @@
+/** The limits of the cluster, and their use. */
+
+import type { LimitUsage } from '../../client/browser.ts'
+import { bytes, count, duration } from '../format.ts'
+import { Action } from '../parts/action.tsx'
+import { NumberField } from '../parts/fields.tsx'
+import { type Column, Table } from '../parts/list.tsx'
+import { Failure } from '../parts/notice.tsx'
+import { useMay } from '../permissions.ts'
+import { SECOND, usePoll } from '../poll.ts'
+import { useClient } from '../session.ts'
+
+/** From this share of a limit on, its use is highlighted. The alert `MeshmqNearLimit` has the same threshold. */
+const WARNING_SHARE = 0.8
+
+const columns: readonly Column[] = [
+  { label: 'Name' },
+  { label: 'Counts', isMinor: true },
+  { label: 'Used', isNumber: true },
+  { label: 'Limit', isNumber: true },
+  { label: 'Use', isNumber: true },
+  { label: 'Memory', isNumber: true, isMinor: true, title: 'An estimate of what each node needs at the limit' },
+  { label: '', isNumber: true },
+]
+
+const formats = { count, bytes, ms: duration }
+const fieldLabels = { count: 'Limit', bytes: 'Limit in bytes', ms: 'Limit in milliseconds' }
+
+export function Limits() {
+  const { admin } = useClient()
+  const isAdmin = useMay()('admin')
+  const { value: limits, error, refresh } = usePoll(() => admin.limits(), 3 * SECOND)
+  return (
+    <>
+      <div class="title">
+        <h1>Limits</h1>
+      </div>
+      <Failure error={error} />
+      <Table columns={columns}>
+        {limits?.map((each) => {
+          const { name, description, unit, used, limit, memoryBytes } = each
+          const percent = `${Math.floor((100 * used) / limit)} %`
+          return (
+            <tr key={name}>
+              <td class="name">{name}</td>
+              <td class="minor">{description}</td>
+              <td class="number">{formats[unit](used)}</td>
+              <td class="number">{formats[unit](limit)}</td>
+              <td class="number">
+                {used >= WARNING_SHARE * limit ? <span class="badge warning">{percent}</span> : percent}
+              </td>
+              <td class="number minor">{memoryBytes > 0 && bytes(memoryBytes)}</td>
+              <td class="number">{isAdmin && <ChangeLimit usage={each} refresh={refresh} />}</td>
+            </tr>
+          )
+        })}
+      </Table>
+    </>
+  )
+}
+
+function ChangeLimit({ usage, refresh }: { readonly usage: LimitUsage; readonly refresh: () => void }) {
+  const { admin } = useClient()
+  const { name, unit, limit, byDefault, highest } = usage
+  const change = async (values: FormData) => {
+    const value = values.get('value')
+    await admin.setLimit(name, value === '' ? null : Number(value))
+    refresh()
+    return `The limit ${name} is changed.`
+  }
+  return (
+    <Action
+      label="Change"
+      question={`Sets ${name} to at most ${formats[unit](highest)}. A value below the present use removes nothing.`}
+      fields={<NumberField label={fieldLabels[unit]} name="value" value={limit} placeholder={`${byDefault}`} />}
+      run={change}
+    />
+  )
+}

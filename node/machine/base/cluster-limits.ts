@@ -1,0 +1,41 @@
+/** The values of the limits that operators can set (wire/model/cluster-limits.ts), and the errors at these limits. */
+import { clusterLimits, defaultOf, type LimitName } from '../../../wire/model/cluster-limits.ts'
+import type { Rules } from './rules.ts'
+
+interface WithLimits {
+  readonly rules: Rules
+  readonly limits: ReadonlyMap<LimitName, number>
+}
+
+export function clusterLimit({ rules, limits }: WithLimits, name: LimitName): number {
+  return rules.hasClusterLimits ? (limits.get(name) ?? defaultOf(name)) : clusterLimits[name].fixed()
+}
+
+/**
+ * The limit, but at least its default. Rules that remove data at a limit use this value, so that lowering a limit
+ * removes nothing.
+ */
+export function raisedLimit(state: WithLimits, name: LimitName): number {
+  return Math.max(clusterLimit(state, name), clusterLimits[name].fixed())
+}
+
+/** Builds the rejection at a limit. Where the limit can be set, the message also names the command for that. */
+export function atLimit(
+  { rules }: WithLimits,
+  name: LimitName,
+  message: string,
+): { readonly code: 'LimitExceeded'; readonly message: string } {
+  const advice = rules.hasClusterLimits ? `; an operator can raise this limit with 'meshmq limit set ${name}'` : ''
+  return { code: 'LimitExceeded', message: message + advice }
+}
+
+/**
+ * Returns a rejection if adding `more` to the `present` amount would exceed the limit. A change that adds nothing is
+ * allowed even above the limit.
+ */
+export function limitRejection(state: WithLimits, name: LimitName, present: number, more: number, what: string) {
+  const most = clusterLimit(state, name)
+  return more > 0 && present + more > most
+    ? atLimit(state, name, `there would be more than ${most} ${what}`)
+    : undefined
+}

@@ -1,0 +1,24 @@
+/** The command that sets a limit of the cluster. A lower limit rejects new items, and removes none. */
+import { type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
+import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { clusterLimit } from '../base/cluster-limits.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Session } from '../state/state.ts'
+import { type CommandResult, invalid } from './result.ts'
+
+export function setLimit({ state }: ApplyContext, _session: Session, { limit, value }: Fields): CommandResult {
+  const problem = limitProblem(limit, value)
+  if (problem !== undefined) return invalid(problem)
+  const name = limit as LimitName
+  if (value === null) state.limits.delete(name)
+  else state.limits.set(name, value as number)
+  // The limits on Redis's values are the settings of the store that holds them.
+  const store = state.streams.get(VALUE_STORE)
+  if (store?.kind === 'store' && (name === 'redisKeys' || name === 'redisBytes')) {
+    store[name === 'redisKeys' ? 'maxKeys' : 'maxBytes'] = clusterLimit(state, name)
+    // The timer drops the replaced values for which a lower limit leaves no room.
+    state.timers.setNoLater(store.ageCheck, state.timeMs)
+  }
+  return undefined
+}

@@ -1,0 +1,48 @@
+/** Reports the limits that operators can set, with their present use. */
+import {
+  clusterLimits,
+  defaultOf,
+  LIMIT_NAMES,
+  type LimitName,
+  type LimitUsage,
+} from '../../wire/model/cluster-limits.ts'
+import { clusterLimit } from './base/cluster-limits.ts'
+import { protocolLimits, protocolUsage } from './protocols.ts'
+import type { State, Stream } from './state/state.ts'
+
+const counters: Readonly<Record<LimitName, (state: State) => number>> = {
+  queues: ({ queues }) => queues.size,
+  partitions: ({ streamTotals }) => streamTotals.partitions,
+  streamBindings: ({ streamBindings }) => streamBindings.size,
+  storeKeys: (state) => sumOfStreams(state, ({ maxKeys }) => maxKeys),
+  storeBytes: (state) => sumOfStreams(state, ({ maxBytes }) => maxBytes),
+  compactedKeys: ({ streamTotals }) => streamTotals.compactedValues,
+  compactedBytes: ({ streamTotals }) => streamTotals.compactedValueBytes,
+  dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids,
+  ...protocolUsage,
+}
+
+export function limitUsageOf(state: State): LimitUsage[] {
+  const ofProtocols: { readonly [Name in LimitName]?: number | undefined } = protocolLimits(state)
+  return LIMIT_NAMES.map((name) => {
+    const { description, unit, highest, memoryEach } = clusterLimits[name]
+    const limit = ofProtocols[name] ?? clusterLimit(state, name)
+    const used = counters[name](state)
+    return {
+      name,
+      description,
+      unit,
+      used,
+      limit,
+      byDefault: defaultOf(name),
+      highest,
+      memoryBytes: limit * memoryEach,
+    }
+  })
+}
+
+function sumOfStreams({ streams }: State, amountOf: (stream: Stream) => number): number {
+  let sum = 0
+  for (const stream of streams.values()) sum += amountOf(stream)
+  return sum
+}

@@ -1,0 +1,28 @@
+/** The limits that operators set, in the reference model. It knows those that small random logs can reach. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { sumOf } from './capacity.ts'
+import { ANY_TEXT, type ModelState } from './state.ts'
+
+type Rejection = Omit<OutcomeNotice, 'sequence'>
+
+export function limitUsageOf({ queues, streams, consumerGroups }: ModelState) {
+  return {
+    queues: queues.length,
+    partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
+    consumerGroups: consumerGroups.length,
+  }
+}
+
+export function setLimit(model: ModelState, command: Extract<ControlCommand, { type: 'setLimit' }>) {
+  const { limit, value } = command
+  if (value === 0) return { code: 'Validation', message: ANY_TEXT } satisfies Rejection
+  model.limits[limit] = value ?? undefined
+  return undefined
+}
+
+/** The rejection if the cluster cannot have `count` more. */
+export function excessOfCluster(model: ModelState, limit: keyof ReturnType<typeof limitUsageOf>, count = 1) {
+  const isExceeded = count > 0 && limitUsageOf(model)[limit] + count > (model.limits[limit] ?? Number.POSITIVE_INFINITY)
+  return isExceeded ? ({ code: 'LimitExceeded', message: ANY_TEXT } satisfies Rejection) : undefined
+}

@@ -1,0 +1,96 @@
+/**
+ * The limits of capacity that operators can set for a cluster. Limits of the work for one log entry are constants
+ * (wire/limits.ts). The texts of errors are part of the replicated state.
+ */
+import { defaults, limits } from '../limits.ts'
+
+/** The machine version from which limits can be set. */
+export const CLUSTER_LIMITS_VERSION = 6
+
+const GIB = 1024 ** 3
+
+interface Definition {
+  readonly description: string
+  readonly unit: 'count' | 'bytes' | 'ms'
+  /** The value before limits could be set. It is also the default, unless `byDefault` is given. */
+  readonly fixed: () => number
+  readonly byDefault?: number
+  /** The highest value that an operator may set. test/machine/highest-limits.test.ts fills the state up to it. */
+  readonly highest: number
+  /** The approximate memory that each node needs for one item, bytes. 0 if the limit counts bytes on disk, or time. */
+  readonly memoryEach: number
+}
+
+function count(description: string, fixed: keyof typeof limits, highest: number, memoryEach: number): Definition {
+  return { description, unit: 'count', fixed: () => limits[fixed], highest, memoryEach }
+}
+
+function bytes(description: string, fixed: () => number): Definition {
+  return { description, unit: 'bytes', fixed, highest: 16 * GIB, memoryEach: 0 }
+}
+
+export const clusterLimits = {
+  queues: count('queues', 'queuesMax', 200_000, 3_000),
+  partitions: { ...count('partitions of all streams and stores', 'partitionsMax', 50_000, 4_000), byDefault: 10_000 },
+  streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 600), byDefault: 20_000 },
+  storeKeys: count('keys of all stores and of streams with keys', 'keysMax', 4_000_000, 330),
+  storeBytes: bytes('values of all stores', () => limits.latestBytesMax),
+  compactedKeys: count('keys of all compacted Kafka topics', 'compactedKeysMax', 4_000_000, 330),
+  compactedBytes: bytes('values of all compacted Kafka topics', () => limits.compactedBytesMax),
+  redisKeys: { ...count("Redis's strings and hashes", 'keysMax', 4_000_000, 330), fixed: () => defaults.maxKeys },
+  redisBytes: bytes("values of Redis's strings and hashes", () => defaults.maxBytes),
+  redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 1_000),
+  redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 150),
+  dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 100),
+  consumerGroups: count('Kafka consumer groups', 'consumerGroupsMax', 50_000, 1_500),
+  committedOffsets: count('committed offsets of all Kafka consumer groups', 'committedOffsetsMax', 1_000_000, 200),
+  producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 1_000_000, 400),
+  transactionMs: {
+    description: 'longest timeout of a Kafka transaction',
+    unit: 'ms',
+    fixed: () => limits.transactionMsMax,
+    highest: 24 * 60 * 60 * 1000,
+    memoryEach: 0,
+  },
+} satisfies Record<string, Definition>
+
+/** The name of a limit that operators can set. */
+export type LimitName = keyof typeof clusterLimits
+export const LIMIT_NAMES = Object.keys(clusterLimits) as readonly LimitName[]
+
+/** A limit of the cluster, and how much of it is in use. */
+export interface LimitUsage {
+  /** The name for `admin.setLimit`. */
+  readonly name: LimitName
+  /** What the limit counts, for people to read. */
+  readonly description: string
+  /** The unit of `used`, `limit`, `byDefault` and `highest`. */
+  readonly unit: 'count' | 'bytes' | 'ms'
+  /** The present use. It exceeds `limit` if the limit was lowered. For `transactionMs`: the oldest open transaction. */
+  readonly used: number
+  /** The value in effect. */
+  readonly limit: number
+  /** The value that applies unless an operator sets another. */
+  readonly byDefault: number
+  /** The highest value that can be set. */
+  readonly highest: number
+  /** An estimate of the memory that each node needs when the limit is used up. 0 for limits on bytes and time. */
+  readonly memoryBytes: number
+}
+
+export function defaultOf(name: LimitName): number {
+  const { byDefault, fixed }: Definition = clusterLimits[name]
+  return byDefault ?? fixed()
+}
+
+export function isLimitName(name: unknown): name is LimitName {
+  return typeof name === 'string' && Object.hasOwn(clusterLimits, name)
+}
+
+/** Returns why the limit cannot have this value, or undefined if it can. Null stands for the default. */
+export function limitProblem(name: unknown, value: unknown): string | undefined {
+  if (!isLimitName(name)) return `there is no such limit; there are ${LIMIT_NAMES.join(', ')}`
+  const { highest } = clusterLimits[name]
+  if (value === null || (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= highest)) return
+  return `the limit '${name}' must be a whole number from 1 to ${highest}, or null for its default`
+}
