@@ -16,7 +16,8 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { type Client, connect } from '../../client/index.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { openStore } from '../../node/storage/open-storage.ts'
 import { Checkpoints } from '../../node/storage/store/checkpoints.ts'
@@ -53,9 +54,23 @@ async function messagesIn(file: string): Promise<number> {
 }
 
 /** More than a pipe holds. */
-async function sendLarge(count: number): Promise<void> {
-  const jobs = (await mesh.client('n1')).queue('jobs')
-  for (let i = 0; i < count; i++) await jobs.send(new Uint8Array(500_000).fill(i))
+async function sendLarge(client: Client, count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await client.queue('jobs').send(new Uint8Array(500_000).fill(i))
+}
+
+/**
+ * Starts a node whose queue holds `BODIES`, followed by this number of large messages. Returns a function that stops the
+ * node, which vitest calls if a hook returns it.
+ */
+async function startWithMessages(largeCount = 0): Promise<() => Promise<void>> {
+  const started = await TestMesh.start(SMALL, 1)
+  mesh = started
+  const client = await connect({ servers: mesh.urls })
+  await client.queue('jobs').declare()
+  for (const body of BODIES) await client.queue('jobs').send(body)
+  await sendLarge(client, largeCount)
+  await client.close()
+  return () => started.close()
 }
 
 /** Flips a bit in the body of the second message. */
@@ -71,18 +86,15 @@ function filesIn(directory: string): string[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => path.join(directory, name))
 }
 
-beforeEach(async () => {
+beforeEach(() => {
   folder = realDiskFolder()
-  mesh = closeAfterTest(await TestMesh.start(SMALL, 1))
-  const client = await mesh.client('n1')
-  await client.queue('jobs').declare()
-  for (const body of BODIES) await client.queue('jobs').send(body)
-  await client.close()
 })
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
 describe('a backup', () => {
+  beforeEach(() => startWithMessages())
+
   it('fails if the node has lost a message, and leaves the former file', async () => {
     await backup(at('nightly'))
     const former = readFileSync(at('nightly'))
@@ -101,7 +113,7 @@ describe('a backup', () => {
   })
 
   it('leaves a whole file when runs overlap, and removes what killed runs have left', async () => {
-    await sendLarge(20)
+    await sendLarge(await mesh.client('n1'), 20)
     const [old, young] = ['nightly.0123456789ab.unfinished', 'nightly.ba9876543210.unfinished']
     for (const name of [old, young]) writeFileSync(at(name), '')
     utimesSync(at(old), 0, 0)
@@ -112,13 +124,16 @@ describe('a backup', () => {
     expect(readdirSync(folder)).toEqual(['nightly', young, 'once'])
     for (const name of ['nightly', 'once']) expect(await messagesIn(at(name))).toBe(23)
   })
+})
+
+describe('a backup that is larger than a pipe', () => {
+  beforeAll(() => startWithMessages(4))
 
   it.each([
     'meshmq backup - | gzip > b.gz; gunzip < b.gz | meshmq restore - $MEMBER',
     'meshmq backup /dev/stdout --json > b; meshmq restore /dev/stdin $MEMBER < b',
     'mkfifo p; meshmq backup p > /dev/null & meshmq restore p $MEMBER; wait $!; test -p p',
   ])('goes through %s', async (script) => {
-    await sendLarge(4)
     expect((await shell(script)).stdout).toContain('restored: 7 messages')
     expect(existsSync(at('-'))).toBe(false)
     expect(readdirSync(at('restored'))).toEqual(['boot', 'store', 'wal'])
@@ -128,12 +143,12 @@ describe('a backup', () => {
     ['meshmq backup - | head -c 100 > /dev/null', 'the backup is incomplete'],
     ['meshmq backup /dev/full', 'ENOSPC'],
   ])('fails with %s', async (script, message) => {
-    await sendLarge(4)
     await expect(shell(script)).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(message) })
   })
 })
 
 describe('a restore', () => {
+  beforeAll(() => startWithMessages())
   beforeEach(() => backup(at('backup')))
 
   it('fills a volume behind a link, and leaves its owner, mode and other files', async () => {
@@ -182,6 +197,7 @@ describe('a restore', () => {
 
 describe('a backup of a running node with a damaged log', () => {
   beforeEach(async () => {
+    onTestFinished(await startWithMessages())
     await backup(at('first'))
     damageLog()
   })
@@ -201,6 +217,8 @@ describe('a backup of a running node with a damaged log', () => {
 
 describe('a backup with --data', () => {
   const rescue = (...args: string[]) => runCli(['backup', at('rescued'), '--data', mesh.dataDir('n1'), ...args])
+
+  beforeEach(() => startWithMessages())
 
   it('needs a node that is stopped, changes none of its files, and warns', async () => {
     expect((await rescue()).stderr).toContain('stop the node first')
@@ -242,6 +260,7 @@ describe('a backup with --data', () => {
 })
 
 it('meshmq repair reports a checkpoint that is stored whole, but that no node can read', async () => {
+  onTestFinished(await startWithMessages())
   await backup(at('first'))
   await mesh.stopNode('n1')
   const dataDir = mesh.dataDir('n1')

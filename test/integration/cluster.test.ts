@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { startNode } from '../../node/index.ts'
 import { get, metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -153,9 +153,18 @@ describe('peers', () => {
     await mesh.ready()
     await mesh.agreedState()
   })
+})
+
+describe('two nodes', () => {
+  let mesh: TestMesh
+
+  beforeAll(async () => {
+    mesh = await TestMesh.start({}, 1)
+  })
+
+  afterAll(() => mesh.close())
 
   it('cannot use the same directory: the second one gets an error, and the first goes on', async () => {
-    const mesh = await start({}, 1)
     const [port] = await freePorts(1)
     const elsewhere = { listen: `127.0.0.1:${port}`, cluster: { n1: `ws://127.0.0.1:${port}` } }
     const second = startNode({ id: 'n1', dataDir: mesh.dataDir('n1'), logger: false, ...elsewhere })
@@ -164,7 +173,6 @@ describe('peers', () => {
   })
 
   it('cannot use the same address: the second one reports that the port is in use', async () => {
-    const mesh = await start({}, 1)
     const second = mesh.startNode('n1', { dataDir: `${mesh.dataDir('n1')}-second` })
     await expect(second).rejects.toMatchObject({ code: 'Precondition', message: expect.stringContaining('in use') })
   })
