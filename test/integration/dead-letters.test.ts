@@ -4,6 +4,7 @@ import { type Message, PermanentError, RetryAfterError } from '../../client/inde
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 const DEAD_LETTERS = 'meshmq.dead-letters'
@@ -48,18 +49,18 @@ it('A message that fails too often is kept with its errors, also over a restart,
 })
 
 it('Five deployments of a busy worker count no attempts of messages that never reached a handler', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const jobs = client.queue('jobs')
   await jobs.declare()
   for (let i = 0; i < 8; i++) await jobs.send(i)
   for (let deployment = 1; deployment <= 5; deployment++) {
-    const worker = await mesh.clientOf()
+    const worker = await mesh.connect()
     const held = new Held()
     await worker.queue('jobs').consume(held.handler, { concurrency: 1, prefetch: 8 })
     await eventually(() => held.messages.length === 1, { what: 'the worker is busy' })
     expect(held.messages[0]).toMatchObject({ body: 0, attempt: deployment })
-    if (deployment % 2 === 0) await worker.drain({ timeoutMs: 10 })
+    if (deployment % 2 === 0) await Promise.all([worker.drain({ timeoutMs: 10 }), mesh.advance(10)])
     await worker.close()
   }
   const left: Message[] = await jobs.receive({ max: 8, waitMs: 5_000 })
@@ -70,8 +71,8 @@ it('Five deployments of a busy worker count no attempts of messages that never r
 })
 
 it('A redrive moves messages at its rate, and an abort ends it', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const jobs = client.queue('jobs')
   await jobs.declare()
   await Promise.all(Array.from({ length: 100 }, (_, i) => jobs.send(i)))
@@ -81,15 +82,15 @@ it('A redrive moves messages at its rate, and an abort ends it', async () => {
   const ending = new AbortController()
   const onProgress = () => ending.abort()
   const redriving = dead.redrive({ perSecond: 20, onProgress, signal: ending.signal })
-  await expect(redriving).rejects.toMatchObject({ code: 'Aborted' })
+  await Promise.all([expect(redriving).rejects.toMatchObject({ code: 'Aborted' }), mesh.advance(10_000)])
   const { ready, redrives } = await dead.stats({ consistent: true })
   expect(ready).toBeGreaterThan(50)
   expect(redrives).toMatchObject([{ isDone: true, moved: 100 - ready }])
 })
 
 it('A peek is limited in bytes, and still returns a message of full size', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const large = client.queue('large')
   await large.declare()
   expect(await large.peek()).toEqual([])

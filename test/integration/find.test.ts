@@ -1,6 +1,7 @@
 /** Tests that a message is found by its id, wherever it is. */
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 it('A message is found in every queue that has it, in flight, delayed and as a dead letter, also after a restart', async () => {
@@ -64,8 +65,8 @@ it('A message is found in every queue that has it, in flight, delayed and as a d
 })
 
 it('A message that is gone is distinguished from one that was never published, and a wrong id is refused', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const { id } = await client.publish('nobody', 1)
   expect(await client.find(id)).toMatchObject({ state: 'gone', copies: [], topic: 'nobody' })
   const [, prefix, session, sequence] = /^(.*-)(\d+)-(\d+)$/.exec(id)!
@@ -80,8 +81,8 @@ it('A message that is gone is distinguished from one that was never published, a
 })
 
 it('Messages with keys and priorities are found, and those that failed', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const jobs = client.queue('jobs')
   await jobs.declare()
   const first = await jobs.send('first', { key: 'k' })

@@ -1,6 +1,7 @@
 /** Tests from end to end that a message is stored once, and that it reaches a queue. */
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 it('A message with a known id is stored once, also if another client publishes it after a restart of all nodes', async () => {
@@ -23,8 +24,8 @@ it('A message with a known id is stored once, also if another client publishes i
 })
 
 it('A client that requires queues gets Unroutable for a message that reaches none', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf(mesh.urls, { requireQueue: true })
+  const mesh = await startInMemory()
+  const client = await mesh.connect({ requireQueue: true })
   const refused = { code: 'Unroutable', retryable: false, outcome: 'not-applied' }
   await expect(client.publish('nobody.listens', 1)).rejects.toMatchObject(refused)
   await client.publish('nobody.listens', 1, { requireQueue: false })

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 const SHORT_MS = 300
@@ -25,8 +26,8 @@ describe('the visibility timeout of a queue', () => {
   })
 
   it('is changed by a new declaration, which leaves all other settings as they are', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({}, 1))
-    const client = await mesh.clientOf()
+    const mesh = await startInMemory()
+    const client = await mesh.connect()
     const jobs = client.queue('jobs')
     await jobs.declare({ durable: false, visibilityTimeoutMs: 1_000 })
     await jobs.declare({ visibilityTimeoutMs: 2_000 })

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 it('A delayed message is delivered after those published meanwhile, also if all nodes restart', async () => {
@@ -42,8 +43,8 @@ it('A scheduled message is delivered at once when the whole cluster was down at 
 })
 
 it('A full queue refuses messages, and a declaration with invalid limits is rejected', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const orders = client.queue('orders')
   await expect(orders.declare({ maxLength: 1 })).rejects.toThrow('maxLength needs overflow')
   await expect(orders.declare({ overflow: 'drop' as never })).rejects.toThrow("must be 'reject' or 'drop-oldest'")
@@ -56,8 +57,8 @@ it('A full queue refuses messages, and a declaration with invalid limits is reje
 })
 
 it('A message that is not consumed in time becomes a dead letter, by its own TTL or by that of the queue', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   const offers = client.queue('offers')
   await offers.declare({ ttlMs: 60_000 })
   const results = await client.publishBatch([{ topic: 'nobody', body: 0, ttlMs: 1 }])
@@ -65,18 +66,22 @@ it('A message that is not consumed in time becomes a dead letter, by its own TTL
   await offers.send('short', { ttlMs: 20 })
   await offers.send('long')
   const dead = client.queue('meshmq.dead-letters')
-  await eventually(async () => (await dead.stats({ consistent: true })).ready === 1)
+  await mesh.advance(1_000)
+  expect(await dead.stats({ consistent: true })).toMatchObject({ ready: 1 })
   const [short] = await dead.receive()
   expect(short).toMatchObject({ body: 'short', deadLetters: [{ queue: 'offers', reason: 'expired', attempts: 0 }] })
   expect(await offers.stats()).toMatchObject({ ready: 1, deadLettered: 1, ttlMs: 60_000 })
   await offers.declare({ ttlMs: 30 })
   await offers.send('by the queue')
-  await eventually(async () => (await offers.stats({ consistent: true })).deadLettered === 2)
+  await mesh.advance(1_000)
+  // The shorter TTL also applies to the message that was already waiting.
+  expect(await offers.stats({ consistent: true })).toMatchObject({ ready: 0, deadLettered: 3 })
+  expect((await dead.peek({ max: 9 })).map(({ body }) => body)).toEqual(['long', 'by the queue'])
 })
 
 it('Invalid times are refused before anything is sent', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   await expect(client.publish('a', 1, { delayMs: -1 })).rejects.toThrow('delayMs must be from 0')
   await expect(client.publish('a', 1, { ttlMs: 0 })).rejects.toThrow('ttlMs must be a number above 0')
   await expect(client.publish('a', 1, { ttlMs: 1e12 })).rejects.toThrow('ttlMs must be from 0')

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { startInMemory } from '../support/in-memory.ts'
 import { TestMesh } from './mesh.ts'
 
 async function declared(client: Client): Promise<void> {
@@ -56,8 +57,8 @@ it('Each order gets one invoice and one parcel, although leaders stop and the wo
 })
 
 it('Half of a transaction is never visible, and a refused one leaves its message with the handler', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
-  const client = await mesh.clientOf()
+  const mesh = await startInMemory()
+  const client = await mesh.connect()
   await declared(client)
   await client.queue('parcels').declare({ maxLength: 1, overflow: 'reject' })
   await client.queue('orders').send(1)
