@@ -2,6 +2,7 @@ import process from 'node:process'
 import { defineConfig } from 'vitest/config'
 import { longestFirst } from './test/support/longest-first.ts'
 import { SlowestFiles } from './test/support/slowest-files.ts'
+import { fewerCollections, workerFlags } from './test/support/v8-flags.ts'
 
 /** Set by scripts/check.js, which reads the counts of passed, failed and skipped tests from the report. */
 const report = process.env.MESHMQ_TEST_REPORT
@@ -13,14 +14,7 @@ const files = (...patterns: string[]) => patterns.map((pattern) => `test/${patte
 /** These tests may run the command line. */
 const withProcesses = { globalSetup: 'test/support/global-setup.js' }
 
-/** A young generation of 64 MiB instead of 16 MiB saves about a tenth of the CPU time of tests that compute. */
-const largeYoungGeneration = ['--min-semi-space-size=64', '--max-semi-space-size=64']
-
-/**
- * Tests run much code for a short time, and V8's optimizing compiler would take a third of their CPU time. With this
- * flag a function must run about eight times as long before it is optimized. Node 22 no longer has the flag.
- */
-const lateOptimization = process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : []
+const withFewerCollections = { execArgv: [...workerFlags, ...fewerCollections] }
 
 /**
  * Node loads the tests and the sources itself. Vitest's module runner would turn each use of an import into the call of a
@@ -86,7 +80,8 @@ const projects = [
     include: files('system/{regressions,rolling-restart,schedules,streams}'),
     isolate: false,
   },
-  // These replace clocks or other process-wide state.
+  // These replace clocks or other process-wide state. `releases/types` loads TypeScript's compiler, which would slow down
+  // the garbage collection for later files.
   {
     name: 'processes-isolated',
     include: files(
@@ -95,6 +90,7 @@ const projects = [
       'client/connection/sockets',
       'peers/{peer-sockets,slow-links}',
       'proof/upgrade',
+      'releases/types',
       '{deploy,runtimes,system}/**/*',
     ),
     ...withProcesses,
@@ -128,8 +124,9 @@ const projects = [
       'integration/messaging',
     ),
     isolate: false,
+    ...withFewerCollections,
   },
-  { name: 'processes', include: files('**/*'), isolate: false, ...withProcesses },
+  { name: 'processes', include: files('**/*'), isolate: false, ...withProcesses, ...withFewerCollections },
 ]
 
 /** The files that take longest in their projects, with the longest first. */
@@ -159,7 +156,7 @@ const common = {
   // and ten times as long with all their runs.
   testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
   hookTimeout: 90_000,
-  execArgv: [...largeYoungGeneration, ...lateOptimization],
+  execArgv: workerFlags,
   pool: 'forks',
   ...nativeModules,
 }

@@ -4,6 +4,7 @@
  * A worker that dies or hangs is a failure of the seeds that were assigned to it.
  */
 import { type ChildProcess, fork } from 'node:child_process'
+import { workerFlags } from '../support/v8-flags.ts'
 import type { Answer, Assignment } from './serve.ts'
 
 export interface PoolOptions<R> {
@@ -41,7 +42,7 @@ export function runPool<R>(options: PoolOptions<R>): Promise<void> {
 
 function runWorker<R>(options: PoolOptions<R>, take: () => Assignment, stop: () => void): Promise<void> {
   const { file, onResult } = options
-  const child = fork(file, { execArgv: ['--enable-source-maps'] })
+  const child = fork(file, { execArgv: ['--enable-source-maps', ...workerFlags] })
   return new Promise<void>((resolve, reject) => {
     let assignment: Assignment = []
     let timer: NodeJS.Timeout | undefined
