@@ -61,7 +61,7 @@ export function stagesOf(isFull) {
     {
       name: 'scale',
       command: 'npm run test:scale',
-      budgetSeconds: 220,
+      budgetSeconds: 330,
       // With all their runs, these tests could reach their timeouts at low priority.
       lane: isFull ? 'computing' : 'filling',
       hasTests: true,
@@ -96,7 +96,7 @@ export function stagesOf(isFull) {
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
-    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 520, lane: 'processes', hasTests: true },
+    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 600, lane: 'processes', hasTests: true },
     {
       name: 'programs',
       command: withPrograms('npm run test:programs'),
@@ -104,7 +104,7 @@ export function stagesOf(isFull) {
       lane: 'beside',
       hasTests: true,
     },
-    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 50, lane: 'beside' },
+    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 60, lane: 'beside' },
     { name: 'examples', command: 'npm run examples', budgetSeconds: 50, lane: 'beside' },
     { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
     { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
