@@ -20,6 +20,14 @@ export type {
   UserRights,
 } from '../wire/model/permissions.ts'
 export type {
+  ListedPolicy,
+  Policy,
+  PolicyDefinition,
+  PolicyName,
+  PolicyStats,
+  PolicyTarget,
+} from '../wire/model/policies/policy.ts'
+export type {
   AmqpDeclaration,
   ChangeableSettings,
   DeadLetterRoute,

@@ -85,6 +85,16 @@ export const limits = {
   exclusiveQueuesPerSessionMax: 20_000,
   /** Names and patterns of queues for which an operator has overridden settings. */
   overridesMax: 1_000,
+  /** Policies and operator policies of all virtual hosts. */
+  policiesMax: 5_000,
+  /** The size of all policies: the characters of each as JSON, plus the parts of its pattern. */
+  policiesSizeMax: 2_000_000,
+  /** Characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions written out. */
+  policyPatternSizeMax: 1_024,
+  /** Parts of the patterns of all policies in one virtual host. It bounds the work of finding the policies of a name. */
+  virtualHostPatternsSizeMax: 8_192,
+  /** Characters of a policy's definition as JSON. */
+  policyDefinitionCharsMax: 2_048,
   usersMax: 10_000,
   tokensPerUserMax: 100,
   accessKeysPerUserMax: 10,

@@ -7,6 +7,7 @@ import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
+import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
 import {
   type ChangeableSettings,
   type QueueSettingName,
@@ -40,6 +41,7 @@ import {
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'
+import { Policies } from './policies.ts'
 import { generateAccessKey, listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 import {
   type AddVirtualHostOptions,
@@ -178,6 +180,25 @@ export class Admin {
     return (await this.#session.requests.query('overrides', { consistent: true }, { signal })) as QueueOverride[]
   }
 
+  /** Lists RabbitMQ's policies and operator policies of all virtual hosts. Requires `observe` or `manage`. */
+  async policies(options?: CallOptions): Promise<ListedPolicy[]> {
+    return await new Policies(this.#session, this.#settings).list(signalOf(options))
+  }
+
+  /**
+   * Adds a policy, or replaces the one with the same name. It applies to the queues, streams and exchanges that match
+   * it, now or later. Requires the permission `manage`, or `admin` for an operator policy. A policy that forwards
+   * messages also requires `queues` and `publish` for its whole virtual host.
+   */
+  async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
+    await new Policies(this.#session, this.#settings).set(policy, signalOf(options))
+  }
+
+  /** Removes a policy. Rejects with `NotFound` if there is none. Requires `manage`, or `admin` for an operator policy. */
+  async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
+    await new Policies(this.#session, this.#settings).remove(name, signalOf(options))
+  }
+
   /**
    * Explains the routing of a topic without publishing: the queues that would get a message, and the clients that would
    * handle a request, each with the matching patterns. With the option `exchange` it lists the queues that would get a
@@ -306,7 +327,7 @@ export class Admin {
 
   /**
    * Exports the cluster's configuration, without messages: shared queues with their settings and bindings, exchanges,
-   * overrides, and users with their password hashes. The result can be stored as JSON, and passed to
+   * overrides, policies, and users with their password hashes. The result can be stored as JSON, and passed to
    * `importDefinitions`.
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {

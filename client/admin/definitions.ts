@@ -1,4 +1,5 @@
 /** Definitions: the configuration of a cluster, in a form that can be stored in a file and imported elsewhere. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
@@ -25,6 +26,7 @@ import {
   type UserRights,
   WRAPPED_PASSWORD_HASH,
 } from '../../wire/model/permissions.ts'
+import { POLICY_FIELDS, type Policy, policyProblem } from '../../wire/model/policies/policy.ts'
 import {
   type AmqpDeclaration,
   type ChangeableSettings,
@@ -110,6 +112,8 @@ export interface Definitions {
   })[]
   /** The overrides of `setQueues`, in the order in which they were set. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
+  /** RabbitMQ's policies and operator policies. */
+  readonly policies?: readonly Policy[]
   /**
    * The users, with their hashed credentials, permissions (`rights`), denied patterns and quotas (see `UserChanges`).
    */
@@ -194,7 +198,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     schedules.push(...(part.schedules ?? []))
     after = part.after
   }
-  const { virtualHosts, exchanges = [], settings = [], users = [] } = first ?? {}
+  const { virtualHosts, policies, exchanges = [], settings = [], users = [] } = first ?? {}
   const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
   return {
     ...(virtualHosts && { virtualHosts }),
@@ -202,6 +206,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     ...(streams && { streams }),
     ...(exchanges.length > 0 && { exchanges }),
     settings: settings.map(withSortedSettings),
+    ...(policies && { policies }),
     users,
     ...(schedules.length > 0 && { schedules }),
   }
@@ -224,8 +229,8 @@ function withSortedSettings<Row extends { readonly settings: object }>(row: Row)
 
 /** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  const known = ['virtualHosts', 'queues', 'streams', 'exchanges', 'settings', 'users', 'schedules']
-  const { virtualHosts, queues, streams, exchanges, settings, users, schedules } = fieldsOf(
+  const known = ['virtualHosts', 'queues', 'streams', 'exchanges', 'settings', 'policies', 'users', 'schedules']
+  const { virtualHosts, queues, streams, exchanges, settings, policies, users, schedules } = fieldsOf(
     'the definitions',
     value,
     known,
@@ -264,6 +269,10 @@ export function readDefinitions(value: unknown): Definitions {
     const { queues: pattern, settings: set } = fieldsOf('a row of settings', each, ['queues', 'settings'])
     checkPattern(pattern)
     checkSettings(`settings of '${pattern}'`, set)
+  }
+  for (const each of listOf('policies', policies)) {
+    const fields = fieldsOf('a policy', each, POLICY_FIELDS)
+    about(`the policy '${fields.policy}'`, () => rejectProblem(policyProblem(fields)))
   }
   for (const each of listOf('users', users)) {
     const fields = fieldsOf('a user', each, USER_FIELDS)

@@ -9,6 +9,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
+import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
 import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../wire/model/virtual-host.ts'
@@ -125,6 +126,7 @@ async function untilSupported(
     streams = [],
     exchanges = [],
     settings: overrides = [],
+    policies = [],
     users = [],
     schedules = [],
   }: Definitions,
@@ -136,6 +138,8 @@ async function untilSupported(
     const { machineVersion } = queueSettings[name as QueueSettingName]
     await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
   }
+  if (policies.length > 0)
+    await session.machineVersion.until(POLICIES_VERSION, 'policies', settings.publishTimeoutMs, signal)
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,
@@ -179,6 +183,7 @@ function setupParts({
   streams = [],
   exchanges = [],
   settings: overrides = [],
+  policies = [],
   schedules = [],
 }: Definitions): Part[] {
   const parts: Part[] = []
@@ -227,6 +232,14 @@ function setupParts({
   }
   for (const { stream, boundTo = [] } of streams) {
     for (const source of boundTo) add('stream', stream, { type: 'bindExchange', queue: stream, ...source })
+  }
+  // Policies follow the bindings, since they may dead-letter queued messages at once. Higher priorities come first, so
+  // that no queue briefly gets the limits of a policy that is not meant for it.
+  const byPrecedence = policies
+    .map(listedPolicyOf)
+    .sort((a, b) => b.priority - a.priority || (a.policy < b.policy ? -1 : 1))
+  for (const each of byPrecedence.toSorted((a, b) => Number(a.operator) - Number(b.operator))) {
+    add('policy', each.policy, { type: 'setPolicy', ...each })
   }
   addSchedules(false)
   return parts

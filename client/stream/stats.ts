@@ -1,4 +1,5 @@
 /** The statistics of a stream. */
+import type { PolicyStats } from '../../wire/model/policies/policy.ts'
 import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 
 /**
@@ -13,6 +14,8 @@ export interface StreamStats {
   readonly stream: string
   /** The retention of each partition. */
   readonly retention: Retention
+  /** The policies that apply to the stream, and the limits of `retention` that they set. Undefined if there are none. */
+  readonly policies?: PolicyStats
   /** The size up to which a segment file grows. */
   readonly segmentBytes: number
   /** The patterns of the topics that the stream gets, sorted. */
@@ -53,6 +56,7 @@ export function streamStatsOf(info: StreamInfo): StreamStats {
   return {
     stream,
     retention: retentionOf(info),
+    ...(info.policies && { policies: info.policies }),
     segmentBytes,
     bindings,
     messages: messageCount(partitions),

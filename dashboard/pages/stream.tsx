@@ -1,6 +1,7 @@
 /** One stream: its stats and settings, its partitions, the messages of one of them, and its deletion. */
 
 import type { StreamStats } from '../../client/browser.ts'
+import { policyText } from '../../wire/model/policies/policy.ts'
 import { bytes, count, counted } from '../format.ts'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
@@ -86,6 +87,8 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Retention">
           {`${retentionText(retention)}${hasSeveral && retention !== 'forever' ? ' in each partition' : ''}`}
         </Detail>
+        <Detail label="Age limit set by">{policyText(stream.policies, 'ageMs')}</Detail>
+        <Detail label="Size limit set by">{policyText(stream.policies, 'bytes')}</Detail>
         <Detail label="Keys">{maxKeys && `${count(stream.keys!)} of ${count(maxKeys)}`}</Detail>
         <Detail label="Size limit">{maxBytes && bytes(maxBytes)}</Detail>
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>

@@ -3,6 +3,7 @@
 import type { QueueChanges, QueueFigures, QueueOptions } from '../../client/browser.ts'
 import { defaults } from '../../wire/limits.ts'
 import { DEFAULT_RESULTS_MAX } from '../../wire/model/job.ts'
+import { policyText } from '../../wire/model/policies/policy.ts'
 import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
 import { bytes, count, duration } from '../format.ts'
 import { Action } from '../parts/action.tsx'
@@ -109,7 +110,7 @@ export function SettingsTable({ queue, refresh }: SettingsProps) {
             <tr key={name} class={value === undefined ? 'quiet' : ''}>
               <th scope="row">{label}</th>
               <td class="name">{value === undefined ? unset : text(value)}</td>
-              <td>{isOverridden(queue, name) ? 'operator' : value === undefined ? 'default' : 'declaration'}</td>
+              <td>{sourceOf(queue, name, value)}</td>
               <td class="minor">
                 <code>{name}</code>
               </td>
@@ -124,6 +125,12 @@ export function SettingsTable({ queue, refresh }: SettingsProps) {
       )}
     </>
   )
+}
+
+/** Says what has set the value of a setting. */
+function sourceOf(queue: QueueFigures, name: string, value: unknown): string {
+  if (isOverridden(queue, name)) return 'operator'
+  return policyText(queue.policies, name) ?? (value === undefined ? 'default' : 'declaration')
 }
 
 function isOverridden({ overridden }: QueueFigures, name: string): boolean {

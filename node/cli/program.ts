@@ -38,6 +38,7 @@ import { addExchangeCommands } from './queues/exchange.ts'
 import { addGroupCommands } from './queues/group.ts'
 import { addJobCommands } from './queues/job.ts'
 import { addMessageCommands } from './queues/message.ts'
+import { addPolicyCommands } from './queues/policy.ts'
 import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
 import { addScheduleCommands } from './queues/schedule.ts'
@@ -83,6 +84,7 @@ function createProgram(): Command {
   addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)
+  addPolicyCommands(program)
   addRouteCommand(program)
   addFindCommand(program)
   addClusterCommands(program)

@@ -1,6 +1,6 @@
 /**
  * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides,
- * schedules and users, without any message. An import of definitions uses it to learn whether the cluster would reject
+ * policies, schedules and users, without any message. An import of definitions uses it to learn whether the cluster would reject
  * a part, before it changes anything. The real command handlers run, so no rule is written twice.
  */
 
@@ -27,6 +27,7 @@ const COMMANDS: readonly unknown[] = [
   'configureExchange',
   'bindExchange',
   'overrideSettings',
+  'setPolicy',
   'setUser',
   'setSchedule',
   'declareStream',
@@ -51,6 +52,7 @@ export class DryRun {
     copy.machineVersion = state.machineVersion
     copy.appliedIndex = state.appliedIndex
     copy.overrides.replaceAll([...state.overrides])
+    for (const policy of state.policies.all()) copy.policies.set(policy)
     for (const schedule of state.schedules) copy.schedules.set(schedule)
     for (const { creator } of kafkaOf(state).consumerGroups.byName.values()) copy.users.queues.add(creator, 1)
     yield* copyUsers(state, copy)

@@ -72,7 +72,9 @@ it('imports a broker whose users then log in and redeclare, and changes nothing 
   const { run, exported, open, environment } = await start()
   const { stdout, stderr } = await run(broker, '--require-login')
   expect(stderr).toBe('')
-  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 1 stream, 3 bindings, 1 override, 2 users.')
+  expect(stdout).toContain(
+    'Imported 1 virtual host, 2 exchanges, 1 queue, 1 stream, 3 bindings, 0 overrides, 1 policy, 2 users.',
+  )
   expect(stdout).toContain('The cluster now requires a login. Admins: ops')
 
   const channel = await open('ops', 'old secret', 'shop')
@@ -93,7 +95,7 @@ it('imports a broker whose users then log in and redeclare, and changes nothing 
   Object.assign(environment, { MESHMQ_USER: 'ops', MESHMQ_PASSWORD: 'old secret' })
   const before = await exported()
   expect(before.users.map(({ tokens }: { tokens: object }) => tokens)).toEqual([{}, {}])
-  expect(await run(broker)).toMatchObject({ code: 0, stdout: expect.stringContaining('0 overrides, 0 users') })
+  expect(await run(broker)).toMatchObject({ code: 0, stdout: expect.stringContaining('1 policy, 0 users') })
   expect(await exported()).toEqual(before)
 })
 

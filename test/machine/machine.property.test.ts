@@ -58,7 +58,9 @@ describe('random logs of all features together', () => {
     // An overload takes as long as several logs, so it starts from those checkpoints where it adds most pairs of
     // sections.
     const overloadSome = () => {
-      const gain = (each: Restart) => coverage.gainWith(each, Section.held)
+      const gain = (each: Restart) =>
+        coverage.gainWith(each, Section.held) +
+        (each.version >= 6 ? coverage.gainWith(each, Section.pendingPolicies) : 0)
       for (let i = 0; i < OVERLOADS_PER_BATCH_MAX; i++) {
         const [best, ...others] = checkpoints.filter((each) => gain(each) > 0).sort((a, b) => gain(b) - gain(a))
         checkpoints = others

@@ -10,6 +10,7 @@ import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../mode
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
 import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/permissions.ts'
+import type { Policy, PolicyName } from '../model/policies/policy.ts'
 import type { ProtocolDefaults } from '../model/protocol-defaults.ts'
 import type { AmqpDeclaration, FixedSettings, ProtocolSettings, SettingChanges } from '../model/queue-settings.ts'
 import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
@@ -366,6 +367,10 @@ export type ControlCommand =
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
+  /** Adds the policy, or replaces the one with the same name. Since machine version 6. */
+  | ({ readonly type: 'setPolicy' } & Policy)
+  /** Removes the policy, which must exist. Since machine version 6. */
+  | ({ readonly type: 'removePolicy' } & PolicyName)
   /**
    * Creates a consumer. Result: { consumer }, the number that the cluster gives it. `isDefaultTimeout` means that the
    * application set no visibility timeout. Since machine version 4 the queue's own timeout then applies, if it has one,

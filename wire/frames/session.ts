@@ -9,6 +9,7 @@ import { FrameKind, viewOf } from '../frame.ts'
 import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
+import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
 import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
 import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
@@ -153,6 +154,7 @@ export interface Query {
     | 'history'
     | 'cluster'
     | 'overrides'
+    | 'policies'
     | 'exchange'
     | 'exchanges'
     | 'virtualHosts'
@@ -376,6 +378,8 @@ export interface ExchangeState extends ExchangeInfo {
 export interface ExchangeRow extends ExchangeInfo {
   /** The bindings whose source is this exchange. Bindings to topics are listed with their queues. */
   readonly bindings: readonly ExchangeTarget[]
+  /** The policies that apply to the exchange, which may set `alternate`. Undefined if there are none. */
+  readonly policies?: PolicyStats
 }
 
 /** An exchange as exported definitions list it, with its bindings from other exchanges. */
@@ -453,6 +457,8 @@ export interface Definitions {
   readonly exchanges?: readonly DefinedExchange[]
   /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
   readonly virtualHosts?: readonly string[]
+  /** The policies. Only on the first page, and absent if there is none. */
+  readonly policies?: readonly ListedPolicy[]
   /** The queue settings that operators have overridden, by name or pattern. Only on the first page, like the users. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {

@@ -1,5 +1,8 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
+
 import type { DeathReason } from './delivery.ts'
+import type { PolicyDefinition, PolicyStats } from './policies/policy.ts'
+import type { QueueSettings } from './queue-settings.ts'
 import type { GroupStats } from './stream.ts'
 
 /** Returns how many of a stream group's `ready` messages are still only in its stream. 0 for an ordinary queue. */
@@ -48,8 +51,19 @@ export interface BaseQueueStats {
   readonly deadLettered: number
   /** The names of the settings that an operator has overridden. Undefined if there are none. */
   readonly overridden?: string[]
+  /** The policies that apply to the queue, and the settings that they determine. Undefined if there are none. */
+  readonly policies?: PolicyStats
   /** The redrives and moves from this queue: those that run, and the latest that have ended. */
   readonly redrives?: RedriveStats[]
+}
+
+/** The effective settings of a queue and its number of ready messages, as the adapters read them. */
+export interface QueueInfo extends QueueSettings {
+  readonly ready: number
+  /** If the queue has policies: the settings that it would have without them, which declarations are compared with. */
+  readonly withoutPolicies?: QueueSettings
+  /** If the queue has policies: their merged definitions. */
+  readonly policyDefinition?: PolicyDefinition
 }
 
 /** The progress of a redrive or a move. */

@@ -1,9 +1,11 @@
 /**
  * Streams: their retention, and the answers to queries about them. The error messages are part of the replicated state.
  */
+
 import { exchangeDestination } from './destination.ts'
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { streamNameProblem } from './names.ts'
+import type { PolicyStats } from './policies/policy.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
 
 /** The machine version that introduced streams. */
@@ -108,7 +110,9 @@ export interface StreamInfo {
    * changes when a backup is restored.
    */
   readonly identity: string
+  /** The retention in effect, which includes the stream's policies. */
   readonly retention: RetentionLimits
+  readonly policies?: PolicyStats
   readonly segmentBytes: number
   readonly bindings: readonly string[]
   readonly partitions: readonly PartitionStats[]
@@ -174,6 +178,7 @@ export interface GroupStats {
 
 /** The settings of a stream, and the sums over its partitions. */
 export interface StreamCounts {
+  readonly policies?: PolicyStats
   readonly name: string
   readonly retention: RetentionLimits
   /** The arguments with which an AMQP client created the stream. */

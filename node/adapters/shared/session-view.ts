@@ -7,7 +7,7 @@ import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/fra
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
+import type { BaseQueueStats, QueueInfo } from '../../../wire/model/queue-stats.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type {
   PartitionOffsets,
@@ -60,7 +60,7 @@ export interface SessionView {
   /** Whether the session may call this method of the view for this name. Adapters ask to choose their error reply. */
   allows(member: ViewMember, name: string): boolean
 
-  queueInfo(name: string): (QueueSettings & { readonly ready: number }) | undefined
+  queueInfo(name: string): QueueInfo | undefined
   /** Returns a queue's statistics. This takes longer than `queueInfo`, since it counts the consumers. */
   queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
   /** Whether the queue has no ready message, and no timer is due that could make one ready. */

@@ -148,6 +148,7 @@ async function printResult(
   options: ImportOptions,
 ): Promise<void> {
   const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [], streams, schedules } = definitions
+  const { policies = [] } = definitions
   const bindings = [
     ...exchanges.flatMap((each) => each.boundTo ?? []),
     ...[...queues, ...(streams ?? [])].flatMap(({ bindings = [], boundTo = [] }) => [...bindings, ...boundTo]),
@@ -159,6 +160,7 @@ async function printResult(
     ...(streams && { streams }),
     bindings,
     overrides: settings,
+    ...(policies.length > 0 && { policies }),
     users,
     ...(schedules && { schedules }),
   })
@@ -167,7 +169,8 @@ async function printResult(
     return await printJson({ dryRun: options.dryRun === true, imported, omissions })
   }
   const counts = lists.map(
-    ([name, { length }]) => `${length} ${name.replace('Hosts', ' hosts').slice(0, length === 1 ? -1 : undefined)}`,
+    ([name, { length }]) =>
+      `${length} ${(length === 1 ? name.replace(/ies$/, 'y').replace(/s$/, '') : name).replace('Host', ' host')}`,
   )
   const lines = [`${options.dryRun ? 'Would import' : 'Imported'} ${counts.join(', ')}.`]
   if (omissions.length > 0) lines.push('Not imported, or only in part:')

@@ -1,7 +1,9 @@
 /** `meshmq exchange`: shows the exchanges, which AMQP clients declare. */
+
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printTable } from '../io/output.ts'
+import { policyNote } from './policy.ts'
 
 export function addExchangeCommands(program: Command): void {
   const exchange = program.command('exchange').description('show AMQP exchanges')
@@ -17,7 +19,7 @@ export function addExchangeCommands(program: Command): void {
 async function listExchanges(options: SessionOptions & { readonly json?: boolean }): Promise<void> {
   const exchanges = await withClient(options, (client) => client.admin.exchanges())
   if (options.json) return printJson(exchanges)
-  const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
+  const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, policies, ...flags }) => {
     const set = (['autoDelete', 'internal', 'delayed', 'deduplicates'] as const).filter((flag) => flags[flag])
     const targets = bindings.map(({ queue, stream, toExchange, suspended, ...source }) => {
       if (suspended) return `${formatBinding(source)}->suspended:${queue}`
@@ -27,7 +29,7 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
       exchange,
       kind,
       [...set, ...(flags.hashHeader ? [`hashHeader=${flags.hashHeader}`] : [])].join(' '),
-      alternate,
+      alternate + policyNote(policies, 'alternate'),
       targets.join(' '),
     ]
   })

@@ -1,4 +1,5 @@
 /** `meshmq queue`: shows, creates, binds, pauses, purges and deletes queues. */
+
 import type { Command } from 'commander'
 import type { Queue, QueueStats } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -13,6 +14,7 @@ import { addReceiveCommand } from '../messages/receive.ts'
 import { formatBinding } from './exchange.ts'
 import { addInFlightCommand } from './in-flight.ts'
 import { addMoveCommand } from './move.ts'
+import { policyNote, policyRows } from './policy.ts'
 import { addSettingCommands, formatSetting } from './settings.ts'
 
 interface QueueCommandOptions extends SessionOptions {
@@ -177,11 +179,12 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
 async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
   const stats = await withClient(options, (client) => client.queue(name).stats({ consistent: options.local !== true }))
   if (options.json) return printJson(stats)
-  const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo'].includes(key))
+  const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo', 'policies'].includes(key))
   const rows = fields.map(([key, value]) => {
     if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
-    return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key)]
+    return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key) + policyNote(stats.policies, key)]
   })
+  rows.push(...policyRows(stats.policies))
   const sources = (stats.boundTo ?? []).map(formatBinding)
   await printTable(['QUEUE', name], sources.length === 0 ? rows : [...rows, ['boundTo', sources.join(' ')]], ['QUEUE'])
 }

@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander'
 import { limits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
+import { policyText } from '../../../wire/model/policies/policy.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { nameMatches } from '../io/name-pattern.ts'
@@ -11,6 +12,7 @@ import { collect, parseInteger } from '../io/parse.ts'
 import { formatSize, parseSize } from '../io/size.ts'
 import { addAppendCommand } from '../messages/publish.ts'
 import { addReadCommand } from '../messages/read.ts'
+import { policyRows } from './policy.ts'
 import { addReadOptions } from './queue.ts'
 import { addRetentionOptions, formatRetention, keepsLess, type RetentionOptions, retentionOf } from './retention.ts'
 
@@ -120,9 +122,11 @@ async function listStreams(pattern: string | undefined, options: Flags): Promise
 async function showStream(name: string, options: Flags): Promise<void> {
   const stats = await withClient(options, (client) => client.stream(name).stats({ consistent: !options.local }))
   if (options.json) return printJson(stats)
-  const { messages, bytes, delayed } = stats
+  const { messages, bytes, delayed, policies } = stats
   const fields = Object.entries({
     retention: formatRetention(stats.retention),
+    ...(policies?.setBy.ageMs && { 'age set by': policyText(policies, 'ageMs')! }),
+    ...(policies?.setBy.bytes && { 'bytes set by': policyText(policies, 'bytes')! }),
     'segment size': formatSize(stats.segmentBytes),
     bindings: stats.bindings.join(' '),
     messages,
@@ -131,7 +135,7 @@ async function showStream(name: string, options: Flags): Promise<void> {
     delayed,
     oldest: stats.oldest?.toISOString() ?? '',
   })
-  await printTable(['STREAM', name], fields, ['STREAM'])
+  await printTable(['STREAM', name], [...fields, ...policyRows(policies)], ['STREAM'])
   await printLine('')
   const rows = stats.partitions.map(({ first, next, bytes, count }, number) => [
     number,
@@ -170,6 +174,8 @@ async function setRetention(name: string, options: Flags & RetentionOptions): Pr
       await confirm(`Change the retention of '${name}' ${change}, and delete the messages that it does not keep?`)
     }
     await stream.setRetention(retention)
+    const source = policyText(stats?.policies, 'ageMs') ?? policyText(stats?.policies, 'bytes')
+    if (source !== undefined) printNote(`the limits of the ${source} take precedence`)
   })
 }
 

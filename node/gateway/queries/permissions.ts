@@ -85,6 +85,9 @@ export class QueryPermissions {
       case 'storeValue':
       case 'storeKeys':
         return session.require('queues', name)
+      case 'policies':
+        if (!session.may('manage')) session.require('observe')
+        return
       case 'hashPassword':
         // Any logged-in user may have a password hashed, since each user may change its own password.
         if (session.user.kind !== 'user') session.require('admin')

@@ -386,6 +386,8 @@ export class Queries implements QueryHandler {
       }
       case 'overrides':
         return machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
+      case 'policies':
+        return machine.queues.policies()
       case 'route':
         return routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers })
       case 'consumers': {

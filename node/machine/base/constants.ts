@@ -74,6 +74,12 @@ export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 /** The cost of applying changed settings to one queue, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SETTINGS_WORK = 8
 
+/** This many steps of a policy's regular expression cost one unit of WORK_PER_ENTRY_MAX. */
+export const REGEX_STEPS_PER_WORK = 32
+
+/** If a command does the work of a timer, each unit of it costs this many units of COMMAND_WORK_PER_ENTRY_MAX. */
+export const TIMER_COMMAND_WORK = COMMAND_WORK_PER_ENTRY_MAX / WORK_PER_ENTRY_MAX
+
 /** Reading this many bytes of an adapter's settings costs one unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const PROTOCOL_BYTES_PER_WORK = 8
 

@@ -74,6 +74,11 @@ export const Section = {
   delayed: 17,
   ready: 18,
   overrides: 20,
+  policies: 230,
+  /** The queues, streams and exchanges that have policies. */
+  appliedPolicies: 231,
+  /** The queues, streams and exchanges whose policies must be looked up again. */
+  pendingPolicies: 232,
   schedules: 73,
   handedOver: 21,
   kept: 22,

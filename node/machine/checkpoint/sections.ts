@@ -4,6 +4,7 @@ import { protocolSections } from '../protocols.ts'
 import { exchangeSections } from './exchanges.ts'
 import { Section } from './format.ts'
 import { machineSections } from './machine.ts'
+import { policySections } from './policies.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
 import { messageSections } from './queues/messages.ts'
@@ -30,6 +31,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...resultSections,
   ...dedupSections,
   ...exchangeSections,
+  ...policySections,
   ...scheduleSections,
   ...streamSections,
   ...streamGroupSections,

@@ -56,6 +56,8 @@ const laterChanges: readonly CommandType[] = [
   'seekGroup',
   'deleteOffsets',
   'deleteConsumerGroup',
+  'setPolicy',
+  'removePolicy',
 ]
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
@@ -77,6 +79,8 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['commitOffsets', 'group'],
   ['deleteOffsets', 'group'],
   ['deleteConsumerGroup', 'group'],
+  ['setPolicy', 'policy'],
+  ['removePolicy', 'policy'],
   ['setSchedule', 'schedule'],
   ['removeSchedule', 'schedule'],
   ['runSchedule', 'schedule'],
@@ -109,7 +113,7 @@ export function auditOf(
     if (!isReported(code)) return
     if (code === undefined && action === 'configureStream' && fields.validateOnly === true) return
     const detail = state.rules.auditsRemovals
-      ? (bindingText(fields) ?? accessKeyText(fields) ?? limitText(fields))
+      ? (bindingText(fields) ?? accessKeyText(fields) ?? limitText(fields) ?? policyDetail(fields))
       : undefined
     effects.push({
       type: 'audited',
@@ -204,6 +208,12 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
 function limitText({ type, value }: Fields): string | undefined {
   if (type !== 'setLimit') return undefined
   return value === null ? 'default' : typeof value === 'number' ? `value ${value}` : undefined
+}
+
+/** Describes for the audit log where the policy of a command is. Undefined for other commands. */
+function policyDetail({ type, virtualHost = '/', operator }: Fields): string | undefined {
+  if ((type !== 'setPolicy' && type !== 'removePolicy') || typeof virtualHost !== 'string') return undefined
+  return `${operator === true ? 'operator policy' : 'policy'} in '${virtualHost.slice(0, limits.nameBytesMax)}'`
 }
 
 /** Names the access keys that the command adds and removes, if any. */

@@ -23,6 +23,7 @@ import {
 } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
+import { denyPolicyChange } from './policies.ts'
 import { sourceNames } from './settings.ts'
 
 type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
@@ -140,6 +141,9 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
       : denyBinding(state, session, fields),
   addVirtualHost: (state, session) => deny(state, session, 'admin'),
   removeVirtualHost: (state, session) => deny(state, session, 'admin'),
+  // A policy that forwards messages needs further permissions, which policies.ts checks.
+  setPolicy: denyPolicyChange,
+  removePolicy: denyPolicyChange,
   consume: useQueue,
   receive: useQueue,
   take: useQueue,

@@ -16,6 +16,7 @@ import { declareGroup, seekGroup } from './groups.ts'
 import { setLimit } from './limits.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
+import { removePolicy, setPolicy, withPolicies } from './policies.ts'
 import {
   addBinding,
   configureQueue,
@@ -54,8 +55,8 @@ interface CommandRow {
 }
 
 const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
-  declareQueue: { apply: declareQueue },
-  configureQueue: { apply: configureQueue, machineVersion: 4 },
+  declareQueue: { apply: withPolicies('queue', declareQueue) },
+  configureQueue: { apply: withPolicies('queue', configureQueue), machineVersion: 4 },
   overrideSettings: { apply: overrideSettings, machineVersion: 4 },
   deleteQueue: { apply: removeQueue },
   purgeQueue: { apply: dropMessages, machineVersion: 4 },
@@ -71,27 +72,29 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   setSchedule: { apply: setSchedule, machineVersion: 5 },
   removeSchedule: { apply: removeSchedule, machineVersion: 5 },
   runSchedule: { apply: runSchedule, machineVersion: 5 },
-  declareStream: { apply: declareStream, machineVersion: 5 },
+  declareStream: { apply: withPolicies('stream', declareStream), machineVersion: 5 },
   setRetention: { apply: setRetention, machineVersion: 5 },
   bindStream: { apply: addStreamBinding, machineVersion: 5 },
   unbindStream: { apply: removeStreamBinding, machineVersion: 5 },
   deleteStream: { apply: deleteStream, machineVersion: 5 },
-  configureStream: { apply: configureStream, machineVersion: 5 },
+  configureStream: { apply: withPolicies('stream', configureStream), machineVersion: 5 },
   growStream: { apply: growStream, machineVersion: 5 },
   addStreamReader: { apply: addStreamReader, machineVersion: 6 },
   removeStreamReader: { apply: removeStreamReader, machineVersion: 6 },
   trimStream: { apply: trimStream, machineVersion: 5 },
-  declareGroup: { apply: declareGroup, machineVersion: 5 },
+  declareGroup: { apply: withPolicies('queue', declareGroup), machineVersion: 5 },
   seekGroup: { apply: seekGroup, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
-  declareExchange: { apply: declareExchange, machineVersion: 4 },
-  configureExchange: { apply: configureExchange, machineVersion: 5 },
+  declareExchange: { apply: withPolicies('exchange', declareExchange), machineVersion: 4 },
+  configureExchange: { apply: withPolicies('exchange', configureExchange), machineVersion: 5 },
   deleteExchange: { apply: deleteExchange, machineVersion: 4 },
   bindExchange: { apply: bindExchange, machineVersion: 4 },
   unbindExchange: { apply: unbindExchange, machineVersion: 4 },
   addVirtualHost: { apply: addVirtualHost, machineVersion: 5 },
   removeVirtualHost: { apply: removeVirtualHost, machineVersion: 5 },
+  setPolicy: { apply: setPolicy, machineVersion: 6 },
+  removePolicy: { apply: removePolicy, machineVersion: 6 },
   consume: { apply: consume },
   limitChannel: { apply: limitChannel, machineVersion: 4 },
   receive: { apply: receive },

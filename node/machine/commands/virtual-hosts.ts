@@ -3,13 +3,15 @@
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
-import { prefixOf, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
+import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { updateVirtualHost } from './policies.ts'
 import { type CommandResult, invalid, limitExceeded, precondition } from './result.ts'
 
-export function addVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+export function addVirtualHost(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const { virtualHost: name, adopt = false } = fields
   if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
   if (typeof adopt !== 'boolean') return invalid('adopt is not a boolean')
@@ -46,10 +48,13 @@ export function addVirtualHost({ state }: ApplyContext, _session: Session, field
   exchanges.addVirtualHost(prefix)
   // The host's built-in exchanges may be the alternates of others, so cached routes may be outdated.
   state.routes.clear()
+  // Adopted objects lose the policies of `/`.
+  if (state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, name)
   return undefined
 }
 
-export function removeVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+export function removeVirtualHost(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const { virtualHost: name, keep = false } = fields
   if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
   if (typeof keep !== 'boolean') return invalid('keep is not a boolean')
@@ -65,6 +70,10 @@ export function removeVirtualHost({ state }: ApplyContext, _session: Session, fi
   // Exclusive queues do not prevent the removal: it closes the host's connections, which deletes these queues.
   const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
   if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
+  const policies = state.policies.of(name)
+  if (keep && policies.length > 0) {
+    return precondition(`what is kept would lose the policy '${policies[0]!.stored.policy}'; remove the policy first`)
+  }
   const referrer = keep ? referrerTo(state, `${prefix}.${RESERVED_EXCHANGES}`) : undefined
   if (referrer !== undefined) {
     return precondition(`${referrer} leads to a built-in exchange of the virtual host, and would drop its messages`)
@@ -73,6 +82,9 @@ export function removeVirtualHost({ state }: ApplyContext, _session: Session, fi
   exchanges.removeVirtualHost(prefix)
   state.walked += bindings - exchanges.bindings
   state.routes.clear()
+  for (const { stored } of policies) state.policies.delete(stored)
+  // The objects that remain belong to `/` now.
+  if (policies.length + state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, ROOT_HOST)
   return undefined
 }
 
@@ -113,21 +125,30 @@ function exchangeWith(state: State, start: string): string | undefined {
 }
 
 /**
- * Returns an error message's phrase for a queue or override whose dead-letter route, or an exchange whose alternate,
- * has a name that begins with `start`. That target need not exist.
+ * Returns an error message's phrase for a queue or override whose dead-letter route, an exchange whose alternate, or a
+ * policy whose target has a name that begins with `start`. That target need not exist.
  */
 function referrerTo(state: State, start: string): string | undefined {
   state.walked += state.queues.size + state.exchanges.declared.size + state.overrides.size
   const overrides = [...state.overrides].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const queues = [...state.queues.values()].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const exchanges = [...state.exchanges.declared].filter(({ alternate }) => alternate.startsWith(start))
+  state.walked += state.policies.of(ROOT_HOST).length
+  const policies = state.policies
+    .of(ROOT_HOST)
+    .map(({ stored }) => stored)
+    .filter(({ targets }) => Object.values(targets).some((name) => name.startsWith(start)))
   return (
     firstOf('dead-letter route of the queue', queues) ??
     firstOf(
       'dead-letter route of the override for',
       overrides.map(({ pattern }) => ({ name: pattern })),
     ) ??
-    firstOf('alternate of the exchange', exchanges)
+    firstOf('alternate of the exchange', exchanges) ??
+    firstOf(
+      'target of the policy',
+      policies.map(({ policy }) => ({ name: policy })),
+    )
   )
 }
 

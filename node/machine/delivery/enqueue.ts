@@ -120,7 +120,7 @@ export function enqueueDelayed(context: ApplyContext, queue: Queue, range: Messa
 export function overflowOf(state: State, queue: Queue): Overflow | undefined {
   // The length limits of a stream group only bound how much it reads from its stream.
   if (queue.group !== undefined) return undefined
-  if (state.overrides.size === 0) return queue.settings.overflow
+  if (state.overrides.size === 0) return queue.settingsWithPolicies.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow
   // An operator has set a limit that relied on the application's `overflow`, which has been unset since. The limit
@@ -131,6 +131,6 @@ export function overflowOf(state: State, queue: Queue): Overflow | undefined {
 
 /** Returns the queue's TTL, or infinity. It runs for each publish, so it looks up overrides only if there are any. */
 export function ttlOf(state: State, queue: Queue): number {
-  const ttlMs = state.overrides.size === 0 ? queue.settings.ttlMs : settingOf(state, queue, 'ttlMs')
+  const ttlMs = state.overrides.size === 0 ? queue.settingsWithPolicies.ttlMs : settingOf(state, queue, 'ttlMs')
   return ttlMs ?? Number.POSITIVE_INFINITY
 }

@@ -99,7 +99,8 @@ export function capacityOf(state: State, queue: Queue, bytes: number): number {
 export function countsBytes(state: State, queue: Queue): boolean {
   if (state.rules.tracksSizesInAllQueues)
     return state.byteLimits > 0 || (state.overrides.size > 0 && state.overrides.limitsBytes)
-  const maxBytes = state.overrides.size === 0 ? queue.settings.maxBytes : settingOf(state, queue, 'maxBytes')
+  const maxBytes =
+    state.overrides.size === 0 ? queue.settingsWithPolicies.maxBytes : settingOf(state, queue, 'maxBytes')
   return maxBytes !== undefined
 }
 

@@ -134,7 +134,7 @@ function extended(segment: StreamSegment, ranges: Tail, index: number): StreamSe
 }
 
 function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: StreamSegment): boolean {
-  const { retention } = stream
+  const retention = stream.effectiveRetention
   return (
     pages * PAGE_BYTES <= segmentBytesOf(state, stream) &&
     bytes <= RETENTION_SHARE * retention.bytes &&

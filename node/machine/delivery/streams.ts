@@ -152,7 +152,7 @@ export function appendRange(
   partition.trim(first)
   state.streamTotals.count(partition, 1)
   sealIfDue(context, stream, number)
-  state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.retention.ageMs, AGE_CHECK_MS_MIN))
+  state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.effectiveRetention.ageMs, AGE_CHECK_MS_MIN))
   context.markChanged(stream)
 }
 
@@ -263,7 +263,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
 export function applyRetention(state: State, stream: Stream): number {
   if (stream.kind === 'compacted') state.timers.setNoLater(stream.ageCheck, state.timeMs)
   if (stream.compacted !== undefined) return 1
-  const { ageMs } = stream.retention
+  const { ageMs } = stream.effectiveRetention
   let oldestMs = Number.POSITIVE_INFINITY
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
@@ -281,7 +281,7 @@ export function applyRetention(state: State, stream: Stream): number {
 }
 
 /** Returns the partition's lowest offset that the stream's retention by count and by bytes keeps. */
-function firstKeptBySize({ retention: { count, bytes } }: Stream, partition: Partition): number {
+function firstKeptBySize({ effectiveRetention: { count, bytes } }: Stream, partition: Partition): number {
   const first = Math.max(partition.next - count, partition.bytes >= bytes ? partition.offsetKeeping(bytes) : 0)
   return first >= (partition.grace?.end ?? 0) ? first : 0
 }

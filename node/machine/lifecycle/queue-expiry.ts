@@ -14,7 +14,8 @@ const POLL_MARGIN_MS_MAX = 1_000
 
 /** How long the queue may be unused. Undefined if it never expires. */
 export function idleMsMaxOf(state: State, queue: Queue): number | undefined {
-  const setting = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
+  const setting =
+    state.overrides.size === 0 ? queue.settingsWithPolicies.expiresMs : settingOf(state, queue, 'expiresMs')
   return queue.name === DEAD_LETTERS ? undefined : (setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined))
 }
 

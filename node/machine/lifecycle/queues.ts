@@ -14,6 +14,7 @@ import { clearKeyTtl } from '../delivery/transient.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import { AbsentQueue } from '../state/exchanges.ts'
+import { markCreated } from '../state/policies/pending.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type Session, type State, Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
@@ -35,6 +36,7 @@ export function createQueue(
   context.state.users.queues.add(queue.creator, 1)
   applyPolicy(context.state, queue)
   resumeBindings(context.state, queue)
+  markCreated(context.state, name)
   return queue
 }
 
@@ -50,7 +52,7 @@ export function changeSettings(state: State, queue: Queue, settings: StoredQueue
  * `maxBytes` makes all queues store message sizes, and `protocol` has a shared limit.
  */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
-  const { deadLetter, maxBytes, protocol } = queue.settings
+  const { deadLetter, maxBytes, protocol } = queue.settingsWithPolicies
   state.protocolBytes += change * countedBytesOf(protocol)
   if (maxBytes !== undefined) state.byteLimits += change
   if (typeof deadLetter !== 'string') return
@@ -89,6 +91,8 @@ export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettin
  */
 export function deleteQueue(state: State, queue: Queue): void {
   countSettings(state, queue, -1)
+  // A checkpoint stores no policies for deleted queues.
+  queue.policies = undefined
   endRedrivesOf(state, queue)
   queue.deleted = true
   queue.group?.stream.groups.delete(queue.group)

@@ -2,6 +2,7 @@
 
 import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
+import { type ListedPolicy, listedPolicyOf } from '../../../wire/model/policies/policy.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
 import { definedSchedules } from './schedules.ts'
@@ -10,6 +11,11 @@ import { virtualHostNames } from './virtual-hosts.ts'
 
 /** The prefix of the cursor for a page of schedules. No queue name begins with it. */
 const SCHEDULES_MARK = '#'
+
+/** Lists all policies, by virtual host and then by precedence. */
+export function listedPolicies({ policies }: State): ListedPolicy[] {
+  return policies.all().map(({ stored }) => listedPolicyOf(stored))
+}
 
 /**
  * Returns one page of the definitions: up to `most` queues whose names come after `after`. Exclusive queues are left
@@ -45,5 +51,6 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   }))
   const hosts = state.exchanges.virtualHosts.size > 0 && { virtualHosts: virtualHostNames(state) }
   const streams = state.streams.size > 0 && { streams: definedStreams(state) }
-  return { queues, ...streams, ...hosts, exchanges: definedExchanges(state), settings, users, ...rest }
+  const policies = state.policies.count > 0 && { policies: listedPolicies(state) }
+  return { queues, ...streams, ...hosts, ...policies, exchanges: definedExchanges(state), settings, users, ...rest }
 }

@@ -20,8 +20,15 @@ export function* exchangeRows({ exchanges }: State, after = ''): IterableIterato
     const exchange = exchanges.get(name)
     if (exchange === undefined || name <= after) continue
     const bindings = [...exchange.bindings].map((binding) => ({ ...targetOf(binding), ...conditionOf(binding) }))
-    yield { ...infoOf(exchange), bindings: bindings.sort(byTexts) }
+    yield { ...infoOf(exchange), ...policyFieldsOf(exchange), bindings: bindings.sort(byTexts) }
   }
+}
+
+/** Describes the exchange's policies, and the alternate exchange that they give it. */
+function policyFieldsOf({ policies, alternate, effectiveAlternate }: QueueExchange) {
+  if (policies === undefined) return {}
+  if (effectiveAlternate === alternate) return { policies: policies.stats({}) }
+  return { alternate: effectiveAlternate, policies: policies.stats({ alternate: 'alternate-exchange' }) }
 }
 
 /** The declared exchanges, and the built-in ones that are the target of a binding. */
@@ -94,7 +101,7 @@ function reachesHeaders({ exchanges }: State, from: QueueExchange): boolean {
   for (const each of reached) {
     if (each.needsHeaders) return true
     for (const { to } of each.bindings) if (to instanceof Exchange) reached.add(to)
-    const alternate = exchanges.get(each.alternate)
+    const alternate = exchanges.get(each.effectiveAlternate)
     if (alternate !== undefined) reached.add(alternate)
   }
   return false

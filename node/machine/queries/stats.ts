@@ -1,14 +1,15 @@
 /** Statistics of queues and sessions, for the node and its users. They are small copies, made on request. */
 
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
-import type { ChangeableSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import type { BaseQueueStats, RedriveStats } from '../../../wire/model/queue-stats.ts'
+import type { PolicyStats } from '../../../wire/model/policies/policy.ts'
+import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import type { BaseQueueStats, QueueInfo, RedriveStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
 import { groupStatsOf, readyIn } from './groups.ts'
 
-/** The statistics of a queue. They include the effective settings, whether declared or overridden. */
+/** The statistics of a queue. They include the effective settings, whether declared, set by a policy or overridden. */
 export interface QueueStats extends QueueStatsWithoutBindings {
   /** The topic patterns that the queue is bound to, sorted. */
   readonly bindings: readonly string[]
@@ -50,10 +51,19 @@ export function statsOf(state: State, queue: Queue): QueueStats {
  * Returns the queue's effective settings and its number of ready messages. It is cheaper than `statsWithoutBindingsOf`,
  * since it does not count the consumers.
  */
-export function queueInfoOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
-  const { durable, owner, settings } = queue
-  const ready = readyIn(queue)
-  return { durable, exclusive: owner !== undefined, ready, ...settings, ...state.overrides.of(queue) }
+export function queueInfoOf(state: State, queue: Queue): QueueInfo {
+  const { durable, owner, settings, settingsWithPolicies, policies } = queue
+  const facts = { durable, exclusive: owner !== undefined, ready: readyIn(queue) }
+  const overrides = state.overrides.of(queue)
+  if (policies === undefined) return { ...facts, ...settings, ...overrides }
+  const withoutPolicies = { ...facts, ...settings, ...overrides }
+  return { ...facts, ...settingsWithPolicies, ...overrides, withoutPolicies, policyDefinition: policies.definition }
+}
+
+/** Describes the queue's policies. A setting that an override replaces does not count as set by a policy. */
+function policyStatsOf({ policies, settings, owner }: Queue, overrides: ChangeableSettings): PolicyStats {
+  const { keys } = policies!.ofQueue(settings, owner !== undefined)
+  return policies!.stats(Object.fromEntries(Object.entries(keys).filter(([name]) => !(name in overrides))))
 }
 
 export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWithoutBindings {
@@ -71,9 +81,10 @@ export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWi
     paused: queue.isPaused,
     ...(queue.resumption.slot >= 0 && { resumesAtMs: wallOf(state, queue.resumption.atMs) }),
     ...(queue.group && { group: groupStatsOf(state, queue.group) }),
-    ...queue.settings,
+    ...queue.settingsWithPolicies,
     ...overrides,
     ...(overridden.length > 0 && { overridden }),
+    ...(queue.policies && { policies: policyStatsOf(queue, overrides) }),
     published: queue.published,
     delivered: queue.delivered,
     settled: queue.settled,

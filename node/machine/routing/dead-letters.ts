@@ -47,7 +47,8 @@ export type StoredDestination = 'nothing' | 'keys' | 'headers'
  * letter may reach it, perhaps by way of other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
-  const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
+  const route =
+    state.overrides.size === 0 ? queue.settingsWithPolicies.deadLetter : settingOf(state, queue, 'deadLetter')
   if (typeof route !== 'object' || 'drop' in route) return 'nothing'
   if (state.exchanges.useHeaders) return 'headers'
   return 'exchange' in route && route.key === undefined ? 'keys' : 'nothing'

@@ -70,7 +70,7 @@ export function arrivesWithoutPermission(
     [...each.match(some, read).bindings].some(({ to }) => to === topics)
   // Whoever made `amq.topic` an alternate exchange, or bound it to an exchange that ignores keys, had the permission
   // for all topics.
-  if ([...exchanges].some(({ alternate }) => alternate === TOPICS_EXCHANGE)) return false
+  if ([...exchanges].some(({ effectiveAlternate }) => effectiveAlternate === TOPICS_EXCHANGE)) return false
   const last = [...exchanges].filter((each) => leadsThere(each, keys))
   if (last.some(({ kind }) => kind !== 'direct' && kind !== 'topic')) return false
   return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
@@ -147,7 +147,7 @@ export function spread(
       else exchanges.add(to)
     }
     if (each.name === TOPICS_EXCHANGE) cost += addBound(state, keys, queues)
-    const alternate = isPassedOn ? undefined : state.exchanges.get(each.alternate)
+    const alternate = isPassedOn ? undefined : state.exchanges.get(each.effectiveAlternate)
     if (alternate !== undefined) exchanges.add(alternate)
   }
   return { queues, streams, exchanges, cost, usesHeaders }

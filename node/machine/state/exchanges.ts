@@ -17,6 +17,7 @@ import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-ho
 import { Tally } from '../base/tally.ts'
 import { hashOf, type Share, winnerOf } from './consistent-hash.ts'
 import { HeaderMatcher, type Headers } from './header-matcher.ts'
+import type { AppliedPolicies } from './policies/applied.ts'
 import { TopicTrie } from './topic-trie.ts'
 
 interface Named {
@@ -65,8 +66,10 @@ export class Exchange<Q extends Named> {
   readonly durable: boolean
   readonly autoDelete: boolean
   readonly internal: boolean
-  /** The name of the alternate exchange, which need not exist. Empty if there is none. */
+  /** The name of the declared alternate exchange, which need not exist. Empty if there is none. */
   readonly alternate: string
+  /** RabbitMQ's policies that apply to the exchange. Undefined for most exchanges. */
+  policies: AppliedPolicies | undefined
   /** The header that a consistent-hash exchange hashes instead of the routing key. Empty if there is none. */
   readonly hashHeader: string
   readonly delayed: boolean
@@ -110,6 +113,11 @@ export class Exchange<Q extends Named> {
   get listed(): readonly Binding<Q>[] {
     this.#listed ??= [...this.bindings]
     return this.#listed
+  }
+
+  /** The name of the alternate exchange: the declared one, or else that of a policy. Empty if there is none. */
+  get effectiveAlternate(): string {
+    return this.alternate || (this.policies?.policy?.targets.alternate ?? '')
   }
 
   /** Whether the exchange matches its bindings by the headers of a message. */
@@ -269,7 +277,7 @@ export class Exchanges<Q extends Named> {
       visits += 1 + each.bindings.size
       if (each.readsHeaders || visits > SEARCH_VISITS_MAX) return true
       for (const { to } of each.bindings) if (to instanceof Exchange) reached.add(to)
-      reached.add(this.get(each.alternate))
+      reached.add(this.get(each.effectiveAlternate))
     }
     return false
   }

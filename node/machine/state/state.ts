@@ -38,6 +38,8 @@ import { DedupIds } from './dedup/ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
+import type { AppliedPolicies } from './policies/applied.ts'
+import { Policies } from './policies/table.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
 import type { SqsReceives } from './sqs-receives.ts'
@@ -53,7 +55,7 @@ export type Due =
   | { readonly type: 'release' | 'expiry' | 'overflow' | 'resumption'; readonly queue: Queue }
   | { readonly type: 'throttle' | 'results' | 'schedule' | 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'redrive'; readonly redrive: Redrive }
-  | { readonly type: 'dedup' }
+  | { readonly type: 'dedup' | 'policyUpdate' }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
   | { readonly type: 'streamAge'; readonly stream: Stream }
   // The following timers belong to Redis and Kafka. Their handlers are listed in protocols.ts.
@@ -86,6 +88,7 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'listExpiry',
   'streamExpiry',
   'popTimeout',
+  'policyUpdate',
 ]
 
 export function timerFor(due: Due, id: number): Timer<Due> {
@@ -403,6 +406,8 @@ export class Queue {
    * this field.
    */
   settings: StoredQueueSettings = {}
+  /** RabbitMQ's policies that apply to the queue. Undefined for most queues. */
+  policies: AppliedPolicies | undefined
   /**
    * The settings that are only defaults of the protocol that created the queue. A second protocol may replace them
    * (commands/defaults.ts).
@@ -493,6 +498,12 @@ export class Queue {
    * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
    */
   results: QueueResults<Queue, Due> | undefined
+
+  /** The declared settings, combined with the queue's policies. Overrides are not included. */
+  get settingsWithPolicies(): StoredQueueSettings {
+    const { policies, settings } = this
+    return policies === undefined ? settings : policies.ofQueue(settings, this.owner !== undefined).settings
+  }
 
   /** Number of messages in the queue: ready, delayed, or delivered and not settled. */
   get length(): number {
@@ -624,7 +635,10 @@ export class Stream {
    * stream's creation, and changes with each restore, since offsets are then used again for other messages.
    */
   epoch = 0
+  /** The declared retention. `effectiveRetention` is the one that removes messages. */
   retention: Retention
+  /** RabbitMQ's policies that apply to the stream. Undefined for most streams. */
+  policies: AppliedPolicies | undefined
   /**
    * The settings that are only defaults of the protocol that created the stream, and that a second protocol may
    * replace. Undefined for stores, and for streams from before machine version 6.
@@ -669,6 +683,11 @@ export class Stream {
    * for messages with and without a key.
    */
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
+
+  /** The declared retention, combined with the stream's policies. */
+  get effectiveRetention(): Retention {
+    return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
+  }
 
   /** The messages of the first partition if the stream is compacted (the retention 'latest'). Otherwise undefined. */
   get compacted(): CompactedMessages | undefined {
@@ -916,6 +935,9 @@ export class State {
   readonly overrides = new Overrides()
   /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
   readonly limits = new Map<LimitName, number>()
+  readonly policies = new Policies()
+  /** The timer that updates the policies of pending queues, streams and exchanges. */
+  readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)
   readonly users = new Users()
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
@@ -924,7 +946,7 @@ export class State {
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Number of outcomes that all sessions together retain. */
   outcomes = 0
-  /** Number of queues for which an application has declared `maxBytes`. */
+  /** Number of queues that have `maxBytes` by their declaration or by a policy. */
   byteLimits = 0
   /** For each name of a dead-letter queue or stream, the queues that are declared with it as their `deadLetter`. */
   readonly deadLetterSources = new Map<string, Set<Queue>>()
@@ -970,11 +992,11 @@ export function queuedCopies({ totals }: State): number {
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
 }
 
-/** Returns the effective setting of the queue: an operator's override, or else what an application has declared. */
+/** Returns the effective setting of the queue: an operator's override, or else that of its declaration and policies. */
 export function settingOf<K extends keyof ChangeableSettings>(
   { overrides }: State,
   queue: Queue,
   name: K,
 ): ChangeableSettings[K] {
-  return overrides.of(queue)[name] ?? queue.settings[name]
+  return overrides.of(queue)[name] ?? queue.settingsWithPolicies[name]
 }

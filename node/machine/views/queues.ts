@@ -1,7 +1,9 @@
 /** Read-only access to the queues and their messages. A query about a queue that does not exist returns undefined. */
+
 import { keepsDeadLetters } from '../commands/permissions.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
+import { listedPolicies } from '../queries/definitions.ts'
 import { findBackfilledEntries, findCopies } from '../queries/find.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
@@ -42,6 +44,7 @@ export class QueuesView extends View {
   readonly mayHaveDeadLettersOf = this.query(mayHaveDeadLettersOf)
   /** Settings of queues that an operator has set, in the order in which they were set. */
   readonly overrides = this.query((state) => [...state.overrides])
+  readonly policies = this.query(listedPolicies)
   /** The names of all queues, sorted. */
   readonly names = this.query((state) => [...state.queues.keys()].sort())
   /** Returns 'queue' or 'stream' for the object with this name, or undefined if there is none. */

@@ -303,6 +303,7 @@ export const invariants: readonly Invariant[] = [
     *violations(state) {
       const { sessions, consumers, queues, streams, redrives, timers, clockTimers, waits, dedupExpiry } = state
       const running: Timer<unknown>[] = [dedupExpiry, kafkaOf(state).producerExpiry, kafkaOf(state).committedRelease]
+      if (state.policies.pending.size > 0) running.push(state.policyUpdate)
       for (const { transaction } of kafkaOf(state).producers.active) running.push(transaction!.timeout)
       const waiting: Timer<unknown>[] = []
       for (const { lease, grace } of sessions.values()) running.push(lease, grace)
@@ -586,7 +587,7 @@ export const invariants: readonly Invariant[] = [
       for (const { partitions } of streams.values()) totals.partitions += partitions.length
       let bindings = 0
       for (const stream of streams.values()) {
-        const { name, partitions, retention, delays } = stream
+        const { name, partitions, effectiveRetention: retention, delays } = stream
         const waiting = Object.values(delays)
         const delayed = waiting.flatMap((each) => each.ranges.toArray()).reduce((sum, run) => sum + run.count, 0)
         if (queues.has(name) || partitions.length === 0 || delayed !== stream.delayed) yield `the stream '${name}'`

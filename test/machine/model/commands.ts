@@ -7,6 +7,7 @@ import { dropDetached, settleDetached, take } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { declareGroup, purgeGroup, seekGroup, unreadBy } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
+import { applyPolicyCommand, followingPolicies } from './policy-commands.ts'
 import {
   type CommandResult,
   configure,
@@ -56,7 +57,7 @@ export function applyCommand(
 ): CommandResult | undefined {
   if (!isModelCommand(command)) throw new Error(`the model does not predict ${command.type}`)
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
-  if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
+  if (model.machineVersion < 5 && command.type.endsWith('VirtualHost')) return invalid('no such command')
   if (
     model.machineVersion < 5 &&
     /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions|configureExchange)$/.test(command.type)
@@ -64,6 +65,7 @@ export function applyCommand(
     return invalid('no such command')
   if (model.machineVersion < 6 && /StreamReader$|^setLimit$/.test(command.type)) return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
+  if ('policy' in command) return applyPolicyCommand(model, session, command)
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   if (isStreamCommand(command)) return applyStreamCommand(model, session, command)
@@ -109,7 +111,7 @@ export function applyCommand(
       return applyScheduleCommand(model, session, command)
     case 'addVirtualHost':
     case 'removeVirtualHost':
-      return applyHostCommand(model, command)
+      return followingPolicies(model, () => applyHostCommand(model, command))
     case 'setLimit':
       return setLimit(model, command)
     case 'setUser':

@@ -7,6 +7,7 @@ import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
+import { alternateWithPolicies } from './policies.ts'
 import { has } from './rights.ts'
 import { areSettings } from './settings.ts'
 import {
@@ -265,7 +266,7 @@ export function carriesUnauthorizedKey(
       // An exchange that hashes passes any key on, so its binding needed the right for all topics.
       const some = exchangeNamed(model, name)!.kind === 'consistent-hash' ? keys : [key]
       const isBound = matchingBindings(model, name, some, headers).some(({ to }) => to === '*amq.topic')
-      return isBound || exchangeNamed(model, name)!.alternate === 'amq.topic'
+      return isBound || alternateWithPolicies(model, exchangeNamed(model, name)!) === 'amq.topic'
     })
   return exchange !== 'amq.topic' && reached.includes('amq.topic') && !keys.every(passes)
 }
@@ -274,7 +275,7 @@ function exchangesReached(model: ModelState, from: string, keys: readonly string
   const reached = [from].filter((name) => exchangeNamed(model, name) !== undefined)
   for (let i = 0; i < reached.length; i++) {
     const bindings = matchingBindings(model, reached[i]!, keys, headers)
-    const { alternate } = exchangeNamed(model, reached[i]!)!
+    const alternate = alternateWithPolicies(model, exchangeNamed(model, reached[i]!)!)
     const next = bindings.flatMap(({ to }) => (to.startsWith('*') ? [to.slice(1)] : []))
     if (bindings.length === 0 && alternate !== undefined && exchangeNamed(model, alternate)) next.push(alternate)
     for (const name of next) if (!reached.includes(name)) reached.push(name)

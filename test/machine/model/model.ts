@@ -25,6 +25,7 @@ import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.
 import { applyFeed, type CursorOf, followRefills, refillForMove } from './groups.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
+import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
@@ -652,7 +653,10 @@ export class Model extends ModelState {
   }
 
   private limitsBytes(): boolean {
-    return [...this.queues, ...this.overrides].some(({ settings }) => settings.maxBytes !== undefined)
+    const ofQueues = this.queues.map((queue) => settingsWithPolicies(this, queue))
+    return [...ofQueues, ...this.overrides.map(({ settings }) => settings)].some(
+      ({ maxBytes }) => maxBytes !== undefined,
+    )
   }
 
   private messageFor(

@@ -261,15 +261,20 @@ export function override(
     model.overrides = former
     return { code: 'Precondition', message: ANY_TEXT }
   }
-  for (const queue of model.queues) {
-    if (model.machineVersion >= 5 && !matches(pattern.split('.'), queue.name.split('.'))) continue
+  const isAffected = ({ name }: ModelQueue) => model.machineVersion < 5 || matches(pattern.split('.'), name.split('.'))
+  afterChangedSettings(model, model.queues.filter(isAffected))
+  return undefined
+}
+
+/** What follows when an override or a policy has changed the settings of these queues. */
+export function afterChangedSettings(model: ModelState, queues: readonly ModelQueue[]): void {
+  for (const queue of queues) {
     use(model, queue)
     queue.mayBeFull = true
     forgetUnlimited(model, queue)
     model.noteChange(queue)
   }
   endSparing(model)
-  return undefined
 }
 
 /** Null unsets a setting. */

@@ -18,6 +18,7 @@ import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { ScheduleDefinition } from '../../../wire/model/schedule.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { type ModelPolicy, settingsWithPolicies } from './policies.ts'
 
 /** These commands have a model of their own (test/machine/kafka/producers/). */
 export const PRODUCER_COMMANDS = [
@@ -450,6 +451,7 @@ export class ModelState {
   streams: ModelStream[] = []
   /** What operators have set, in order. */
   overrides: ModelOverride[] = []
+  policies: ModelPolicy[] = []
   consumers: ModelConsumer[] = []
   listeners: { id: number; session: ModelSession; pattern: string }[] = []
   /** All copies that are in queues, in the order in which they were enqueued. */
@@ -568,9 +570,9 @@ export class ModelState {
     return this.index * 4096 + this.frame
   }
 
-  /** The effective setting: the most specific override, on a tie the latest, or else the declared setting. */
+  /** The effective setting: the most specific override, on a tie the latest, or else that of declaration and policies. */
   settingOf<K extends keyof ChangeableSettings>(queue: ModelQueue, name: K): ChangeableSettings[K] {
-    let found = queue.settings[name]
+    let found = settingsWithPolicies(this, queue)[name]
     let best = 0
     for (const { pattern, settings, isByOperator } of this.overrides) {
       if (name === 'deadLetter' && isByOperator && queue.owner !== undefined) continue

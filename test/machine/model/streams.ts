@@ -8,6 +8,7 @@ import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
+import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf, excessOfStream } from './quotas.ts'
 import { has } from './rights.ts'
@@ -170,8 +171,8 @@ function hasMessages(stream: ModelStream): boolean {
 }
 
 /** Whether it is up to the machine if the stream is empty: its last messages may stay for a while after their age. */
-export function mayBeEmpty(stream: ModelStream): boolean {
-  return stream.delayed.length === 0 && hasMessages(stream) && stream.retention.ageMs !== undefined
+export function mayBeEmpty(model: ModelState, stream: ModelStream): boolean {
+  return stream.delayed.length === 0 && hasMessages(stream) && retentionWithPolicies(model, stream).ageMs !== undefined
 }
 
 function isRetention(retention: RetentionLimits): boolean {
@@ -266,8 +267,9 @@ export function dueTimesOf({ streams }: ModelState, clock: 'timeMs' | 'clockMs')
   return streams.flatMap(({ delayed }) => delayed.filter((each) => each.clock === clock).map(({ atMs }) => atMs))
 }
 
-function retain(model: ModelState, { partitions, retention, segmentBytes }: ModelStream, slackMs: number): void {
-  const { ageMs = Infinity, bytes = Infinity, count = Infinity } = retention
+export function retain(model: ModelState, stream: ModelStream, slackMs: number): void {
+  const { partitions, segmentBytes } = stream
+  const { ageMs = Infinity, bytes = Infinity, count = Infinity } = retentionWithPolicies(model, stream)
   for (const partition of partitions) {
     const { messages } = partition
     const { sinceMs = 0, end = 0 } = partition.grace ?? {}

@@ -197,6 +197,8 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':
+    case 'setPolicy':
+    case 'removePolicy':
       return true
     default:
       return uses(command.queue)

@@ -6,7 +6,7 @@ import { deleteExchange } from './exchanges.ts'
 import { isBuiltIn } from './namespaces.ts'
 import { ANY_TEXT, type ModelState } from './state.ts'
 
-type HostCommand = Extract<ControlCommand, { readonly virtualHost: string }>
+type HostCommand = Extract<ControlCommand, { readonly type: `${string}VirtualHost` }>
 type CommandResult = Omit<OutcomeNotice, 'sequence'> | undefined
 
 const builtIn: readonly [string, ExchangeKind][] = [
@@ -32,6 +32,9 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
     const isEmpty = exchanges.length === 0 && !hasStreams && queues.every(({ owner }) => owner !== undefined)
     const isRoutedTo = targets.some((name) => name?.startsWith(`${host}.amq.`))
     if (command.keep ? isRoutedTo : !isEmpty) return { code: 'Precondition', message: ANY_TEXT }
+    const others = model.policies.filter(({ virtualHost }) => virtualHost !== host)
+    if (command.keep && others.length < model.policies.length) return { code: 'Precondition', message: ANY_TEXT }
+    model.policies = others
     for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
     model.virtualHosts = model.virtualHosts.filter((each) => each !== host)
     return undefined

@@ -12,6 +12,7 @@ import { detachedRows } from './detached.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
 import { drawUnread, groupRows } from './groups.ts'
+import { policyRows } from './policies.ts'
 import { scheduleRows } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { streamRows } from './streams.ts'
@@ -22,6 +23,7 @@ const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no 
 export const commandRows: Rows<ModelCommand> = {
   ...exchangeRows,
   ...userRows,
+  ...policyRows,
   ...scheduleRows,
   ...streamRows,
   ...groupRows,
@@ -195,6 +197,7 @@ const weights = {
   take: 7,
   settleDetached: 7,
   overrideSettings: 4,
+  setPolicy: 4,
   redrive: 3,
   move: 2,
   setSchedule: 3,

@@ -14,6 +14,7 @@ import { firstConsumerGroups } from './consumer-groups.ts'
 import type { Chooser } from './draws.ts'
 import { SUBSCRIPTION } from './exchanges.ts'
 import { drawMatch, drawUnread } from './groups.ts'
+import { firstPolicy } from './policies.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
@@ -109,6 +110,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     }),
     ...users,
   ])
+  if (model.machineVersion >= 6 && random.chance(0.5)) yield* newSession(model, 'n2', undefined, [firstPolicy(random)])
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
   if (model.streams.length > 0 && random.chance(0.8)) yield* firstGroups(model, random)
   if (model.streams.length > 0 && random.chance(0.6)) yield* firstKeys(model, random)

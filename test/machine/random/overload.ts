@@ -3,6 +3,7 @@
  * for unfinished work. The model knows no bound on work, so the machine is compared with one that restarts in the
  * middle of it.
  */
+
 import { ASSIGNMENTS_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -10,6 +11,7 @@ import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+import { SLOW_PATTERN, slowName } from './policies.ts'
 import { type Restart, restart } from './restarts.ts'
 
 const QUEUES = ['busy.1', 'busy.2']
@@ -53,6 +55,9 @@ export function overload({ chunks }: Restart): Restart {
   }
 
   apply({ kind: 'node', command: { ...CLIENT, nonce: 1 } })
+  // A policy of the random log must not limit the busy queues.
+  const unlimited = { type: 'setPolicy', policy: 'busy', pattern: '^busy', definition: {}, priority: 9 } as const
+  if (machine.version >= 6) apply(control(unlimited), control({ ...unlimited, operator: true }))
   for (const queue of QUEUES) {
     apply(control({ type: 'declareQueue', queue }))
     for (let left = ASSIGNMENTS_PER_ENTRY_MAX + 10; left > 0; left -= frameMessagesMax) {
@@ -61,6 +66,11 @@ export function overload({ chunks }: Restart): Restart {
       sequence += topics.length
     }
   }
+  // The last entry cannot give all these queues their policy, so some stay pending.
+  const slow = machine.version < 6 ? [] : [0, 1, 2, 3, 4].map((number) => `slow.${slowName(number)}`)
+  const policy = { type: 'setPolicy', virtualHost: 'slow', policy: 'p', pattern: SLOW_PATTERN, definition: {} } as const
+  if (slow.length > 0) apply(control({ type: 'addVirtualHost', virtualHost: 'slow' }))
+  for (const queue of slow) apply(control({ type: 'declareQueue', queue }))
   const [kept, ...cancelled] = Array.from({ length: CONSUMERS }, (_, i) => nextId(i))
   apply(...consume(QUEUES[0]!))
   apply()
@@ -72,6 +82,7 @@ export function overload({ chunks }: Restart): Restart {
     ...cancels,
     { kind: 'node', command: { type: 'attach', nonce: 2, session, connection: 2, held, ...BOOT } },
     ...consume(QUEUES[1]!),
+    ...(slow.length > 0 ? [control(policy)] : []),
   )
 
   const { machine: restarted, ...read } = restart(bytesOf(machine.checkpoint()))

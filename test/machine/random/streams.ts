@@ -94,7 +94,7 @@ export const streamRows: Rows<StreamCommand> = {
   },
   deleteStream: (draw) => {
     const stream = streamOf(draw)
-    const isKnown = !draw.model.streams.some(mayBeEmpty)
+    const isKnown = !draw.model.streams.some((stream) => mayBeEmpty(draw.model, stream))
     return {
       stream,
       ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false),

@@ -4,6 +4,7 @@ import { expect } from 'vitest'
 import { isInSpans, type Machine, type Seal } from '../../../node/machine/index.ts'
 import { OLDEST_OFFSET, type StreamInfo } from '../../../wire/model/stream.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
+import { retentionWithPolicies } from '../model/policies.ts'
 import type { ModelPartition, ModelState, ModelStream } from '../model/state.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import { compareKeys, compareStore, readStore } from './stream-keys.ts'
@@ -89,7 +90,8 @@ export function followSeal(model: ModelState, { before, segment, ranges }: Seal)
 export function compareStreams(machine: Machine, model: ModelState): void {
   expectEqual(machine.streams.count, model.streams.length)
   for (const stream of model.streams) {
-    const { name, retention, segmentBytes, patterns, partitions, delayed } = stream
+    const { name, segmentBytes, patterns, partitions, delayed } = stream
+    const retention = retentionWithPolicies(model, stream)
     const info = machine.streams.info(name)!
     expectFields(info, { retention, segmentBytes, bindings: [...patterns].sort(), delayed: delayed.length })
     expectEqual(machine.streams.counts(name)!.amqp, stream.amqp)

@@ -1,5 +1,5 @@
 /** Parses the arguments of `basic.consume`. */
-import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import type { QueueInfo } from '../../../../wire/model/queue-stats.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
 
@@ -17,10 +17,14 @@ export function priorityIn(table: Table): number {
 
 /**
  * Returns the acknowledgement timeout, milliseconds; infinity if there is none. The consumer's argument overrides the
- * queue's. Throws AmqpError 406.
+ * queue's timeout, which is the lower one of its argument and its policy. Throws AmqpError 406.
  */
-export function ackTimeoutOf({ amqp }: QueueSettings, table: Table = {}): number {
-  const timeoutMs = Number(table['x-consumer-timeout'] ?? amqp?.['x-consumer-timeout'] ?? 0)
+export function ackTimeoutOf(
+  { amqp, policyDefinition }: Pick<QueueInfo, 'amqp' | 'policyDefinition'>,
+  table: Table = {},
+): number {
+  const ofQueue = [amqp?.['x-consumer-timeout'], policyDefinition?.['consumer-timeout']].filter(Boolean).map(Number)
+  const timeoutMs = Number(table['x-consumer-timeout'] ?? (ofQueue.length === 0 ? 0 : Math.min(...ofQueue)))
   if (!Number.isInteger(timeoutMs) || timeoutMs < 0) {
     throw new AmqpError(406, `invalid arg 'x-consumer-timeout' for a consumer: it must be a number of milliseconds`)
   }

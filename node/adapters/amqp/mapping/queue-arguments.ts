@@ -5,6 +5,13 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
+import {
+  ATTEMPTS_MAX,
+  amqpOverflows,
+  intervalOf,
+  type QueueType,
+  USUAL_DELIVERY_LIMIT,
+} from '../../../../wire/model/policies/policy.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
@@ -12,9 +19,7 @@ import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
 import { inequivalent, named } from '../errors.ts'
 import { encodeKey, keyOfValue } from './routing-keys.ts'
-import { intervalOf, isStream, retentionOf } from './stream-arguments.ts'
-
-type QueueType = 'classic' | 'quorum' | 'stream'
+import { isStream, retentionOf } from './stream-arguments.ts'
 
 interface Argument {
   /** Returns RabbitMQ's reason for rejecting the value, or undefined if the value is valid. */
@@ -37,10 +42,6 @@ interface Argument {
 }
 
 const PRIORITY_MAX = 255
-/** The upper limit of `maxAttempts`. */
-const ATTEMPTS_MAX = 10_000
-/** RabbitMQ 4 gives quorum queues this `x-delivery-limit`. */
-const USUAL_DELIVERY_LIMIT = 20
 /** RabbitMQ's limits for a stream's segment size and filter size. These arguments are validated, but have no effect. */
 const SEGMENT_BYTES_MAX = 3_000_000_000
 const FILTER_BYTES = [16, 255] as const
@@ -91,12 +92,6 @@ const knownArguments: Readonly<Record<string, Argument>> = {
   'x-stream-filter-size-bytes': { problem: between(...FILTER_BYTES), type: 'stream', isUncompared: true },
   'x-initial-cluster-size': { problem: between(1, Number.MAX_SAFE_INTEGER), type: 'stream' },
 }
-
-const overflows = {
-  'drop-head': 'drop-oldest',
-  'reject-publish': 'reject',
-  'reject-publish-dlx': 'reject-dead-letter',
-} as const
 
 const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isUncompared)
 
@@ -168,13 +163,13 @@ function settingsOf(host: Namespace, declared: AmqpDeclaration): QueueSettings {
   const maxLength = number('x-max-length', limits.queueMessagesMax)
   const maxBytes = number('x-max-length-bytes', limits.queueMessagesMax * limits.smallMessageBytesMax)
   const isLimited = maxLength !== undefined || maxBytes !== undefined
-  const overflow = (declared['x-overflow'] ?? 'drop-head') as keyof typeof overflows
+  const overflow = (declared['x-overflow'] ?? 'drop-head') as keyof typeof amqpOverflows
   const settings: { readonly [K in keyof QueueSettings]: QueueSettings[K] | undefined } = {
     ttlMs: number('x-message-ttl', limits.ttlMsMax),
     expiresMs: number('x-expires', limits.ttlMsMax),
     maxLength,
     maxBytes,
-    overflow: isLimited ? overflows[overflow] : undefined,
+    overflow: isLimited ? amqpOverflows[overflow] : undefined,
     // Quorum queues always have priorities, and classic queues only if they are declared with them.
     maxPriority: number('x-max-priority', PRIORITY_MAX) ?? (isQuorum(declared) ? undefined : 0),
     maxAttempts: maxAttemptsOf(declared),

@@ -1,25 +1,10 @@
 /** Parses the arguments that only streams and their consumers have. */
+import { intervalOf } from '../../../../wire/model/policies/policy.ts'
 import type { AmqpDeclaration } from '../../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../../wire/model/stream.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { readProperties } from '../codec/properties.ts'
 import type { Content, Table, Value } from '../codec/types.ts'
-
-const DAY_MS = 86_400_000
-const UNIT_MS: Readonly<Record<string, number>> = {
-  Y: 365 * DAY_MS,
-  M: 30 * DAY_MS,
-  D: DAY_MS,
-  h: 3_600_000,
-  m: 60_000,
-  s: 1_000,
-}
-
-/** Returns the milliseconds of an interval such as `7D`, or undefined if the value is not an interval. */
-export function intervalOf(value: Value | undefined): number | undefined {
-  const [, count, unit] = (typeof value === 'string' && /^(\d+)([YMDhms])$/.exec(value)) || []
-  return Number(count) > 0 ? Math.min(Number(count) * UNIT_MS[unit!]!, Number.MAX_SAFE_INTEGER) : undefined
-}
 
 export function isStream(declared: Table | undefined): boolean {
   return declared?.['x-queue-type'] === 'stream'

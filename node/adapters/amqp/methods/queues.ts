@@ -176,7 +176,7 @@ export class Queues {
    * Applies the arguments of a `queue.declare` to an existing queue, if a client of another protocol has created it.
    */
   async #join(name: string, wanted: QueueSettings): Promise<void> {
-    const current = this.#publicFacts.version >= SHARING_VERSION ? this.#view.queueInfo(name) : undefined
+    const current = this.#publicFacts.version >= SHARING_VERSION ? this.#declared(name) : undefined
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
     await joinQueue(this.#raw, Protocol.amqp, name, chosenSettings(current, wanted))
   }
@@ -206,11 +206,17 @@ export class Queues {
     const stream = this.#view.streamCounts(this.#host.fullName(queue))
     if (stream !== undefined && wanted.exclusive) throw locked(this.#host, queue)
     if (stream !== undefined) return checkStream(this.#host, queue, stream, wanted)
-    const current = this.#view.queueInfo(this.#host.fullName(queue))
+    const current = this.#declared(this.#host.fullName(queue))
     if (current === undefined) throw notFound(this.#host, 'queue', queue)
     if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
     if (current.amqp === undefined) checkCompatible(this.#host, queue, current, wanted)
     else checkEquivalence(this.#host, queue, current, wanted)
+  }
+
+  /** Returns the settings that a declaration is compared with. As in RabbitMQ, policies do not count. */
+  #declared(name: string): QueueSettings | undefined {
+    const info = this.#view.queueInfo(name)
+    return info?.withoutPolicies ?? info
   }
 
   async #exists(queue: string): Promise<boolean> {

@@ -74,6 +74,8 @@ const queueColumns = fieldsOf<Queue>()(
     'reserved',
     'active',
     'policy',
+    'policies',
+    'settingsWithPolicies',
     'limiter',
     'unsettled',
     'returning',

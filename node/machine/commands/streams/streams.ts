@@ -20,6 +20,7 @@ import { limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { markCreated } from '../../state/policies/pending.ts'
 import { quotaRejection, reservationRejection } from '../../state/quotas.ts'
 import { keepKeys, type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
 import { Partition } from '../../stream/partition.ts'
@@ -335,6 +336,7 @@ function isSegmentSize(bytes: Value): bytes is number {
 function addStream(state: State, stream: Stream): Stream {
   state.streams.set(stream.name, stream)
   state.protocols.afterCreation(state, stream)
+  markCreated(state, stream.name)
   state.users.queues.add(stream.creator, 1)
   return stream
 }

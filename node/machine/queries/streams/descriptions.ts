@@ -4,7 +4,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { messageCount, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { boundTo } from '../exchanges.ts'
-import { limitsOf, partitionStatsOf } from './streams.ts'
+import { limitsOf, partitionStatsOf, policyFieldOf } from './streams.ts'
 
 export function streamCountsOf(stream: Stream): StreamCounts {
   const { name, retention, amqp, partitions, delayed } = stream
@@ -12,6 +12,7 @@ export function streamCountsOf(stream: Stream): StreamCounts {
     name,
     retention: limitsOf(retention),
     ...(amqp && { amqp }),
+    ...policyFieldOf(stream),
     messages: messageCount(partitionStatsOf(stream)),
     appended: partitions.reduce((sum, { next }) => sum + next, 0),
     delayed,

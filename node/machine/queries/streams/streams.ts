@@ -59,15 +59,20 @@ export function limitsOf({ ageMs, bytes, count }: Retention): RetentionLimits {
   return { ...(isLimit(ageMs) && { ageMs }), ...(isLimit(bytes) && { bytes }), ...(isLimit(count) && { count }) }
 }
 
+export function policyFieldOf({ policies, retention }: Stream): Pick<StreamInfo, 'policies'> {
+  return policies === undefined ? {} : { policies: policies.stats(policies.ofStream(retention).keys) }
+}
+
 export function streamInfoOf(stream: Stream): StreamInfo {
-  const { name, retention, segmentBytes, bindings, partitions, delayed, keys, compacted, maxKeys, maxBytes } = stream
+  const { name, segmentBytes, bindings, partitions, delayed, keys, compacted, maxKeys, maxBytes } = stream
   const oldestMs = Math.min(
     ...partitions.map(({ oldest, compacted }) => oldest?.firstWallMs ?? compacted?.rows.first?.wallMs ?? Infinity),
   )
   return {
     stream: name,
     identity: identityOf(stream),
-    retention: limitsOf(retention),
+    retention: limitsOf(stream.effectiveRetention),
+    ...policyFieldOf(stream),
     segmentBytes,
     bindings: [...bindings].sort(),
     partitions: partitionStatsOf(stream),

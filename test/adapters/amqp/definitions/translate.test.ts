@@ -1,16 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'
 import { isRabbitFile, readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'
-import { limits } from '../../../../wire/limits.ts'
 import { isAllowed, type PatternRight } from '../../../../wire/model/permissions.ts'
 
 type Json = Record<string, unknown>
 
 async function translated(json: Json, current: Definitions = {}, vhost?: string) {
   const { definitions, omissions } = await translate(readRabbitFile(json, vhost), current, false)
-  const overrides = Object.fromEntries(definitions.settings.map(({ queues, settings }) => [queues, settings]))
   const listed = omissions.map(({ kind, name, reason }) => `${kind} ${name}: ${reason}`).join('\n')
-  return { ...definitions, overrides, listed }
+  return { ...definitions, listed }
 }
 
 const queue = (name: string, table: Json = {}) => ({ name, arguments: table })
@@ -26,7 +24,6 @@ const operatorPolicy = (...args: Parameters<typeof policy>) => ({
   component: 'operator_policy',
   value: policy(...args),
 })
-const quorum = { 'x-queue-type': 'quorum' }
 
 describe('the file', () => {
   it("is told from meshmq's definitions by its content", () => {
@@ -115,110 +112,47 @@ describe('the file', () => {
 })
 
 describe('policies', () => {
-  it('yield to lower limits and to other arguments of a queue', async () => {
-    const queues = [
-      queue('o.plain'),
-      queue('o.low', { 'x-message-ttl': 5 }),
-      queue('o.high', { 'x-message-ttl': 99, 'x-dead-letter-exchange': 'own' }),
-    ]
-    const policies = [policy('o', '^o\\.', { 'message-ttl': 10, 'dead-letter-exchange': 'dlx', 'ha-mode': 'all' })]
-    const { overrides, listed } = await translated({ queues, policies }, {}, 'shop')
-    expect(overrides).toEqual({
-      'shop.o.plain': { ttlMs: 10, deadLetter: { exchange: 'shop.dlx' } },
-      'shop.o.low': { deadLetter: { exchange: 'shop.dlx' } },
-      'shop.o.high': { ttlMs: 10 },
-    })
-    expect(listed).toMatch(/^policy o: queues that are declared later do not get it: .*'dead-letter-exchange'/)
+  it('carry over with their operator policies, without the keys that are not supported', async () => {
+    const { policies, listed } = await translated(
+      {
+        policies: [policy('p', '^a', { 'max-length': 5, 'federation-upstream-set': 'all', expires: 0 }, 2)],
+        parameters: [operatorPolicy('cap', '^a', { 'max-length': 3 }, 0, 'quorum_queues')],
+      },
+      {},
+      'shop',
+    )
+    const common = { virtualHost: 'shop', pattern: '^a', amqpOnly: false }
+    expect(policies).toEqual([
+      { ...common, policy: 'p', operator: false, applyTo: 'queues', priority: 2, definition: { 'max-length': 5 } },
+      {
+        ...common,
+        policy: 'cap',
+        operator: true,
+        applyTo: 'quorum_queues',
+        priority: 0,
+        definition: { 'max-length': 3 },
+      },
+    ])
+    expect(listed).toMatch(/'federation-upstream-set' is not a supported.*\n.*'expires' must be a whole number/)
   })
 
-  it('get a pattern only for what cannot make a later queue drop messages that RabbitMQ keeps', async () => {
-    const queues = [queue('o.low', { 'x-message-ttl': 5 })]
-    const policies = [policy('o', '^o\\.', { 'message-ttl': 10, 'max-length': 2 })]
-    const { overrides, listed } = await translated({ queues, policies }, {}, '/')
-    expect(overrides).toEqual({ 'o.*.#': { ttlMs: 10 }, 'o.low': { ttlMs: 5, maxLength: 2, overflow: 'drop-oldest' } })
-    expect(listed).toMatch(/do not get its 'max-length'\n.*get its 'message-ttl' even if their own argument is lower/)
-    const parameters = [operatorPolicy('ttl', '^o\\.', { 'message-ttl': 10 })]
-    const routed = [policy('dlx', '^o', { 'dead-letter-exchange': 'dlx' })]
-    expect((await translated({ policies: routed, parameters }, {}, '/')).overrides).toEqual({})
-  })
-
-  it('do not add up: only the highest applies, even if it has no settings here', async () => {
-    const policies = [policy('all', '.*', { 'message-ttl': 10 }), policy('keep', '^keep', { 'ha-mode': 'all' }, 1)]
-    const { overrides, listed } = await translated({ queues: [queue('a'), queue('keeper')], policies }, {}, 'shop')
-    expect(overrides).toEqual({ 'shop.a': { ttlMs: 10 } })
-    expect(listed).toBe("policy all: queues that are declared later do not get it: it overlaps with the policy 'keep'")
+  it('are left out below one whose pattern cannot be used', async () => {
+    const all = [policy('low', '.*', {}, 0), policy('odd', '(a)\\1', {}, 1), policy('high', 'b', {}, 2)]
+    const { policies, listed } = await translated({ policies: all }, {}, '/')
+    expect(policies.map((each) => each.policy)).toEqual(['high'])
+    expect(listed).toMatch(/policy odd: .*backreferences.*\npolicy low: .*in place of 'odd'/)
   })
 
   it.each([
-    ['a tie', policy('other', 'a', { expires: 7 }), 'the same priority'],
-    ['a higher one that cannot be evaluated', policy('other', '(?i)A', { expires: 7 }, 1), 'cannot be evaluated'],
-  ])('are not applied under %s', async (_, other, reason) => {
-    const policies = [policy('a', '^a$', { 'message-ttl': 10 }), other]
-    const { overrides, listed } = await translated({ queues: [queue('a')], policies }, {}, '/')
-    expect(overrides).toEqual({})
-    expect(listed).toContain(reason)
-  })
-
-  it('are capped by operator policies, and treat the queue types as RabbitMQ does', async () => {
-    const rejecting = { 'x-overflow': 'reject-publish' }
-    const queues = [queue('c', rejecting), queue('q', { ...rejecting, ...quorum })]
-    const policies = [policy('p', '', { 'max-length': 5, overflow: 'drop-head', 'delivery-limit': 3 })]
-    const parameters = [operatorPolicy('cap', '', { 'max-length': 2 }, 0, 'quorum_queues')]
-    expect((await translated({ queues, policies, parameters }, {}, 'shop')).overrides).toEqual({
-      'shop.c': { maxLength: 5, overflow: 'reject' },
-      'shop.q': { maxLength: 2, overflow: 'drop-oldest', maxAttempts: 4 },
-    })
-  })
-
-  it('remove the default delivery limit of a quorum queue', async () => {
-    const queues = [queue('q', { ...quorum, 'x-dead-letter-exchange': 'dlx' })]
-    const result = await translated({ queues, policies: [policy('p', '', { 'delivery-limit': -1 })] }, {}, '/')
-    expect(result.queues[0]!.settings).toMatchObject({ maxAttempts: null })
-  })
-
-  it.each(['.*', '^shop\\.', '^sdk\\.', '^meshmq\\.'])(
-    "in / reach no other virtual host's queue, and none of the SDK: %s",
-    async (pattern) => {
-      const current = {
-        virtualHosts: ['shop'],
-        queues: [{ queue: 'sdk.jobs' }, { queue: 'shop.a', settings: { amqp: {} } as object }],
-      }
-      const { overrides } = await translated({ policies: [policy('p', pattern, { expires: 7 })] }, current, '/')
-      expect(overrides).toEqual({})
-    },
-  )
-
-  it('name the command that removes each pattern', async () => {
-    const policies = [policy('p', '^(a|b)\\.', { 'message-ttl': 10, expires: 7 })]
-    const { listed } = await translated({ policies }, {}, 'shop')
-    expect(listed.match(/meshmq queue unset .*/g)).toEqual([
-      "meshmq queue unset 'shop.a.*.#' ttlMs expiresMs",
-      "meshmq queue unset 'shop.b.*.#' ttlMs expiresMs",
-    ])
-  })
-
-  it('get no patterns in the virtual hosts for which the overrides run out', async () => {
-    const settings = Array.from({ length: limits.overridesMax - 3 }, (_, i) => ({ queues: `x${i}`, settings: {} }))
-    const inBoth = (item: Json) => ['a', 'b'].map((vhost) => ({ ...item, vhost }))
-    const json = {
-      vhosts: [{ name: 'a' }, { name: 'b' }],
-      queues: [...inBoth(queue('q')), ...inBoth(queue('low', { 'x-expires': 5 }))],
-      policies: inBoth(policy('p', '.*', { expires: 7 })),
-    }
-    const { overrides, queues, listed } = await translated(json, { settings })
-    expect(overrides).toEqual({ 'a.*.#': { expiresMs: 7 }, 'a.low': { expiresMs: 5 }, 'b.q': { expiresMs: 7 } })
-    expect(queues.find(({ queue }) => queue === 'b.low')).toMatchObject({ settings: { expiresMs: 5 } })
-    expect(listed).toMatch(/^.*unset 'a.*\n.*do not get it: the cluster allows only 1000 overrides$/)
-  })
-
-  it('become settings of the queues when the overrides run out', async () => {
-    const settings = Array.from({ length: limits.overridesMax }, (_, i) => ({ queues: `x${i}`, settings: {} }))
-    const result = await translated(
-      { queues: [queue('a')], policies: [policy('p', '', { expires: 7 })] },
-      { settings },
-      '/',
-    )
-    expect(result).toMatchObject({ settings: [], queues: [{ settings: { expiresMs: 7 } }] })
+    ['.*', true],
+    ['^(?!amq\\.)', true],
+    ['^sdk\\.', true],
+    ['^topic', true],
+    ['^orders\\.', false],
+  ])("spare other protocols' queues and streams if %s would match them", async (pattern, amqpOnly) => {
+    const current = { queues: [{ queue: 'sdk.jobs' }], streams: [{ stream: 'topic', retention: 'forever' as const }] }
+    const file = { queues: [queue('orders.a')], policies: [policy('p', pattern, { expires: 5 })] }
+    expect((await translated(file, current, '/')).policies).toMatchObject([{ amqpOnly }])
   })
 })
 
@@ -329,30 +263,6 @@ describe('streams', () => {
       },
       { stream: 'shop.b', retention: 'forever', amqp: { hasDefaultType: true } },
     ])
-  })
-
-  it('get the retention of their policies', async () => {
-    const { streams, listed } = await translated(
-      {
-        queues: [stream('a', { 'x-max-age': '1h', 'x-max-length-bytes': 5 }), stream('b'), stream('c'), stream('d')],
-        policies: [
-          policy('long', '^[ab]', { 'max-age': '2h', 'max-length-bytes': 900 }, 2, 'streams'),
-          policy('beaten', '^[ac]', { 'max-age': '1s' }, 1, 'all'),
-          policy('tied', '^c', { 'max-age': '2s' }, 1),
-          policy('other type', '.*', { 'max-length-bytes': 1 }, 3, 'classic_queues'),
-        ],
-        parameters: [operatorPolicy('cap', '^b', { 'max-length-bytes': 700 })],
-      },
-      {},
-      '/',
-    )
-    expect(streams!.map(({ retention }) => retention)).toEqual([
-      { ageMs: 2 * HOUR_MS, bytes: 900 },
-      { ageMs: 2 * HOUR_MS, bytes: 700 },
-      'forever',
-      'forever',
-    ])
-    expect(listed).toContain("queue c: it gets the retention of neither 'beaten' nor 'tied'")
   })
 
   it('and queues that exist stay as they are', async () => {

@@ -1,0 +1,141 @@
+/** The commands that set and remove policies, with their permissions. */
+import { limits } from '../../../wire/limits.ts'
+import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import {
+  type ListedPolicy,
+  listedPolicyOf,
+  type Policy,
+  type PolicyName,
+  policyNameProblem,
+  policyProblem,
+} from '../../../wire/model/policies/policy.ts'
+import { Regex } from '../../../wire/model/policies/regex.ts'
+import { allOf, Namespace, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
+import { deny } from '../routing/authorize.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { EXCHANGE_MARK, markVirtualHost } from '../state/policies/pending.ts'
+import { type CompiledPolicy, compiledPolicyOf, type StoredPolicy } from '../state/policies/table.ts'
+import type { Session, State } from '../state/state.ts'
+import { type Command, type CommandResult, invalid, limitExceeded } from './result.ts'
+
+export function setPolicy(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const problem = policyProblem(fields)
+  if (problem !== undefined) return invalid(problem)
+  const policy = listedPolicyOf(fields as unknown as Policy)
+  const host = hostOf(state, policy.virtualHost)
+  if ('code' in host) return host
+  const targets = targetsOf(host, policy)
+  if (typeof targets === 'string') return invalid(targets)
+  const forwards = Object.keys(targets).length > 0
+  const rejection = forwards ? denyForwarding(state, session, host) : undefined
+  if (rejection !== undefined) return rejection
+  state.walked += state.policies.of(host.name).length
+  const regex = Regex.compile(policy.pattern)
+  state.walked += typeof regex === 'string' ? limits.policyPatternSizeMax : regex.size + policy.pattern.length
+  if (typeof regex === 'string') return invalid(`the pattern cannot be used as a regular expression: ${regex}`)
+  const sparesExclusive = forwards && deny(state, session, 'admin') !== undefined
+  const added = compiledPolicyOf({ ...policy, targets, sparesExclusive }, regex)
+  const previous = state.policies.get(policy)
+  // Deployment tools set their policies at each run. An unchanged policy does not restart the expiry of its queues.
+  if (JSON.stringify(previous?.stored) === JSON.stringify(added.stored)) return undefined
+  const excess = excessOf(state, added, previous)
+  if (excess !== undefined) return limitExceeded(excess)
+  state.policies.set(added)
+  updateVirtualHost(context, host.name)
+  return undefined
+}
+
+export function removePolicy(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const problem = policyNameProblem(fields)
+  if (problem !== undefined) return invalid(problem)
+  const { policy, virtualHost = ROOT_HOST, operator = false } = fields as unknown as PolicyName
+  const host = hostOf(state, virtualHost)
+  if ('code' in host) return host
+  state.walked += state.policies.of(virtualHost).length
+  const known = state.policies.get({ policy, virtualHost, operator })
+  if (known === undefined) {
+    const kind = operator ? 'operator policy' : 'policy'
+    return { code: 'NotFound', message: `the virtual host '${virtualHost}' has no ${kind} '${policy}'` }
+  }
+  state.policies.delete(known.stored)
+  updateVirtualHost(context, virtualHost)
+  return undefined
+}
+
+/** Looks up the policies of all objects in the virtual host again. */
+export function updateVirtualHost(context: ApplyContext, virtualHost: string): void {
+  markVirtualHost(context.state, virtualHost)
+  updatePendingInCommand(context)
+}
+
+/** Wraps a command that declares an object, so that the object has its policies before the command's outcome. */
+export function withPolicies(field: 'queue' | 'stream' | 'exchange', command: Command): Command {
+  return (context, session, fields) => {
+    const result = command(context, session, fields)
+    if (result !== undefined && 'code' in result) return result
+    updateDeclared(context, (field === 'exchange' ? EXCHANGE_MARK : '') + fields[field])
+    return result
+  }
+}
+
+/** Policies need the permission `manage`, as overrides do. Operator policies restrict them, and so need `admin`. */
+export function denyPolicyChange(state: State, session: Session, { operator }: Fields): Rejection | undefined {
+  return deny(state, session, operator === true ? 'admin' : 'manage')
+}
+
+/**
+ * Returns a rejection unless the user may read and publish everywhere in the virtual host. A policy that forwards
+ * messages needs that, since its pattern may match any name, and routing keys may lead to any queue. The patterns for
+ * `/` cover the other virtual hosts too, because the messages of other protocols may have keys that lead there.
+ */
+function denyForwarding(state: State, session: Session, { prefix }: Namespace): Rejection | undefined {
+  const names = prefix === undefined ? '#' : allOf(prefix)
+  return deny(state, session, 'queues', names) ?? deny(state, session, 'publish', names)
+}
+
+function hostOf({ exchanges }: State, name: string): Namespace | Rejection {
+  const problem = name === ROOT_HOST ? undefined : virtualHostProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const host = new Namespace(name, exchanges.virtualHosts)
+  return host.exists ? host : { code: 'NotFound', message: `there is no virtual host '${name}'` }
+}
+
+/** Resolves the names in the policy's definition. Returns an error message if one of them is invalid. */
+function targetsOf(host: Namespace, { definition }: ListedPolicy): StoredPolicy['targets'] | string {
+  const texts = definition as Readonly<Record<string, string | undefined>>
+  const { 'dead-letter-exchange': exchange, 'dead-letter-routing-key': key, 'alternate-exchange': alternate } = texts
+  const problem =
+    (exchange ? exchangeNameProblem(host.fullName(exchange)) : undefined) ??
+    (alternate ? exchangeNameProblem(host.fullName(alternate)) : undefined)
+  if (problem !== undefined) return problem
+  // A key that is too long as a full name stands for no queue, like the empty key.
+  const queue = key === undefined || routingKeyProblem(host.fullName(key)) !== undefined ? '' : host.fullName(key)
+  return {
+    ...(exchange !== undefined && { deadLetterExchange: host.fullExchange(exchange) }),
+    ...(key !== undefined && { deadLetterQueue: queue }),
+    // As in a declaration, the empty name means no alternate exchange.
+    ...(alternate && { alternate: host.fullName(alternate) }),
+  }
+}
+
+/** Returns an error message if replacing `previous` with `added` would exceed a limit. */
+function excessOf(
+  { policies }: State,
+  added: CompiledPolicy,
+  previous: CompiledPolicy | undefined,
+): string | undefined {
+  const { policiesMax, policiesSizeMax, virtualHostPatternsSizeMax } = limits
+  if (previous === undefined && policies.count >= policiesMax) return `there are ${policiesMax} policies already`
+  if (policies.size - (previous?.size ?? 0) + added.size > policiesSizeMax) {
+    return `all policies together would have more than ${policiesSizeMax} characters`
+  }
+  const others = policies.of(added.stored.virtualHost).filter((each) => each !== previous)
+  if (others.reduce((sum, { regex }) => sum + regex.size, added.regex.size) <= virtualHostPatternsSizeMax)
+    return undefined
+  return `the patterns of the virtual host's policies would have more than ${virtualHostPatternsSizeMax} parts`
+}

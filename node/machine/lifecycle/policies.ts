@@ -1,0 +1,101 @@
+/**
+ * Gives queues, streams and exchanges the policies that match them. Each object stores its policies, so messages never
+ * wait for a regular expression. After a change of policies, the objects of the virtual host are updated in steps, and
+ * each keeps its previous policies until its turn.
+ */
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { Namespace } from '../../../wire/model/virtual-host.ts'
+import { REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK, WORK_PER_ENTRY_MAX } from '../base/constants.ts'
+import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
+import { applyRetention } from '../delivery/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { AppliedPolicies } from '../state/policies/applied.ts'
+import { EXCHANGE_MARK } from '../state/policies/pending.ts'
+import type { PolicySubject } from '../state/policies/table.ts'
+import { Queue, type QueueExchange, type State, Stream } from '../state/state.ts'
+import { applySettings } from './apply-settings.ts'
+import { countSettings } from './queues.ts'
+
+/** The names of the queues that the AMQP adapter creates for direct reply-to begin with this. */
+const REPLY_QUEUES = 'amq.rabbitmq.reply-to.'
+
+export type PolicyHolder = Queue | Stream | QueueExchange
+
+/** Returns the object that an item of `Policies.pending` names, or undefined if it has been deleted. */
+export function policyHolderOf({ queues, streams, exchanges }: State, key: string): PolicyHolder | undefined {
+  if (key.startsWith(EXCHANGE_MARK)) return exchanges.get(key.slice(EXCHANGE_MARK.length))
+  return queues.get(key) ?? streams.get(key)
+}
+
+/** Updates pending objects until `most` units of work are done. Returns the work done. */
+export function updatePending(context: ApplyContext, most: number): number {
+  const { policies, timers, policyUpdate } = context.state
+  let work = 0
+  for (const key of policies.pending) {
+    if (work >= most) break
+    work += update(context, key)
+  }
+  if (policies.pending.size === 0) timers.stop(policyUpdate)
+  return work
+}
+
+/** Updates pending objects as part of a command. Unless there are very many, all are updated before its outcome. */
+export function updatePendingInCommand(context: ApplyContext): void {
+  const work = updatePending(context, WORK_PER_ENTRY_MAX)
+  context.state.walked += TIMER_COMMAND_WORK * work
+}
+
+/** Updates the policies of the object that a command has declared, ahead of all pending objects. */
+export function updateDeclared(context: ApplyContext, key: string): void {
+  const { state } = context
+  if (state.policies.count + state.policies.pending.size === 0) return
+  const work = update(context, key)
+  state.walked += TIMER_COMMAND_WORK * work
+  if (state.policies.pending.size === 0) state.timers.stop(state.policyUpdate)
+}
+
+/** Looks up the policies of one object, and makes them take effect if they have changed. Returns the work done. */
+function update(context: ApplyContext, key: string): number {
+  const { state } = context
+  state.policies.pending.delete(key)
+  const holder = policyHolderOf(state, key)
+  if (holder === undefined) return 1
+  const subject = subjectOf(state, holder)
+  const counter = { steps: 0 }
+  const [policy, operator] = [false, true].map((kind) => subject && state.policies.match(subject, kind, counter))
+  const work = 1 + Math.floor(counter.steps / REGEX_STEPS_PER_WORK)
+  if (holder.policies?.policy === policy && holder.policies?.operator === operator) return work
+  const applied = (policy ?? operator) && new AppliedPolicies(policy, operator)
+  if (holder instanceof Queue) {
+    countSettings(state, holder, -1)
+    holder.policies = applied
+    countSettings(state, holder, 1)
+    applySettings(context, holder)
+    return work + SETTINGS_WORK
+  }
+  holder.policies = applied
+  if (holder instanceof Stream) return work + applyRetention(state, holder)
+  state.routes.clear()
+  return work
+}
+
+/**
+ * Describes the object for the search of its policies. Returns undefined for objects that RabbitMQ has no equivalent
+ * of, and that a policy would break: the cluster's dead-letter queue, the queues behind direct reply-to, stream groups,
+ * streams that track keys, SNS topics, and the exchange that carries the topics of all protocols.
+ */
+function subjectOf({ exchanges }: State, holder: PolicyHolder): PolicySubject | undefined {
+  const host = Namespace.of(holder.name, exchanges.virtualHosts)
+  const names = { virtualHost: host.name, name: host.localName(holder.name) }
+  if (holder instanceof Queue) {
+    if (holder.name === DEAD_LETTERS || holder.group !== undefined || names.name.startsWith(REPLY_QUEUES))
+      return undefined
+    const { amqp } = holder.settings
+    return { ...names, type: amqp?.['x-queue-type'] === 'quorum' ? 'quorum' : 'classic', isForeign: amqp === undefined }
+  }
+  if (holder instanceof Stream) {
+    return holder.kind === 'plain' ? { ...names, type: 'stream', isForeign: holder.amqp === undefined } : undefined
+  }
+  const isExempt = holder.name === TOPICS_EXCHANGE || holder.protocol !== undefined
+  return isExempt ? undefined : { ...names, type: 'exchange', isForeign: false }
+}

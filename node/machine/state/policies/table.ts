@@ -1,0 +1,110 @@
+/** The policies of all virtual hosts, and the search for those that match a queue, stream or exchange. */
+import { isPolicyFor, type ListedPolicy, type QueueType } from '../../../../wire/model/policies/policy.ts'
+import type { Regex, StepCounter } from '../../../../wire/model/policies/regex.ts'
+
+/** A policy as the state holds it. It is never changed, only replaced. */
+export interface StoredPolicy extends ListedPolicy {
+  /**
+   * The full names that the definition refers to. They are resolved when the policy is set, as those in a declaration
+   * are, so that adding a virtual host does not change them.
+   */
+  readonly targets: {
+    readonly deadLetterExchange?: string
+    /** The dead-letter routing key as the name of a queue, which the default exchange of `/` needs. */
+    readonly deadLetterQueue?: string
+    readonly alternate?: string
+  }
+  /**
+   * If true, the policy does not redirect the dead letters of exclusive queues. The user who set it has no permission
+   * to read their messages, and could otherwise read them as dead letters.
+   */
+  readonly sparesExclusive: boolean
+}
+
+export interface CompiledPolicy {
+  readonly stored: StoredPolicy
+  readonly regex: Regex
+  /** How much the policy counts toward `limits.policiesSizeMax`. */
+  readonly size: number
+}
+
+/** What a policy is matched against. */
+export interface PolicySubject {
+  readonly virtualHost: string
+  /** The name within the virtual host. */
+  readonly name: string
+  readonly type: QueueType | 'exchange'
+  /** True for a queue or stream that another protocol than AMQP has created. */
+  readonly isForeign: boolean
+}
+
+type Identity = Pick<ListedPolicy, 'virtualHost' | 'policy' | 'operator'>
+
+const encoder = new TextEncoder()
+
+export function compiledPolicyOf(stored: StoredPolicy, regex: Regex): CompiledPolicy {
+  return { stored, regex, size: regex.size + JSON.stringify(stored).length }
+}
+
+export class Policies {
+  /**
+   * The objects whose policies may be outdated, in the order in which they are updated: the names of queues and
+   * streams, and those of exchanges after `EXCHANGE_MARK`.
+   */
+  readonly pending = new Set<string>()
+  count = 0
+  /** The sum of the sizes of all policies. */
+  size = 0
+  /** The policies of each virtual host that has any, by falling priority, and then by name. */
+  readonly #byHost = new Map<string, readonly CompiledPolicy[]>()
+
+  /** Lists all policies, by virtual host and then by precedence. */
+  all(): CompiledPolicy[] {
+    return [...this.#byHost.keys()].sort().flatMap((virtualHost) => this.of(virtualHost))
+  }
+
+  of(virtualHost: string): readonly CompiledPolicy[] {
+    return this.#byHost.get(virtualHost) ?? []
+  }
+
+  get({ virtualHost, policy, operator }: Identity): CompiledPolicy | undefined {
+    return this.of(virtualHost).find(({ stored }) => stored.policy === policy && stored.operator === operator)
+  }
+
+  /** Adds the policy, or replaces the one with the same name. */
+  set(added: CompiledPolicy): void {
+    const { virtualHost } = added.stored
+    this.delete(added.stored)
+    this.#byHost.set(virtualHost, [...this.of(virtualHost), added].sort(byPrecedence))
+    this.count++
+    this.size += added.size
+  }
+
+  delete(identity: Identity): void {
+    const removed = this.get(identity)
+    if (removed === undefined) return
+    const others = this.of(identity.virtualHost).filter((each) => each !== removed)
+    if (others.length === 0) this.#byHost.delete(identity.virtualHost)
+    else this.#byHost.set(identity.virtualHost, others)
+    this.count--
+    this.size -= removed.size
+  }
+
+  /** Returns the ordinary policy, or the operator policy, that applies to the subject. */
+  match(subject: PolicySubject, operator: boolean, counter: StepCounter): StoredPolicy | undefined {
+    const name = encoder.encode(subject.name)
+    return this.of(subject.virtualHost).find(({ stored, regex }) => {
+      counter.steps++
+      if (stored.operator !== operator || (stored.amqpOnly && subject.isForeign)) return false
+      counter.steps += Object.keys(stored.definition).length
+      return isPolicyFor(stored, subject.type) && regex.matches(name, counter)
+    })?.stored
+  }
+}
+
+/** RabbitMQ leaves the choice between equal priorities undefined. Here the lower name wins. */
+function byPrecedence({ stored: a }: CompiledPolicy, { stored: b }: CompiledPolicy): number {
+  if (a.priority !== b.priority) return a.priority > b.priority ? -1 : 1
+  if (a.policy !== b.policy) return a.policy < b.policy ? -1 : 1
+  return Number(a.operator) - Number(b.operator)
+}
