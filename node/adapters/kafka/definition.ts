@@ -1,6 +1,5 @@
 /** The Kafka adapter's entry in the list of adapters. */
 
-import { loadZstd } from '../../record-batches/zstd.ts'
 import type { Adapter } from '../shared/adapter.ts'
 import type { KafkaOptions } from './options.ts'
 
@@ -22,6 +21,7 @@ export const kafka: Adapter<KafkaOptions> = {
   },
   addressFlags: { advertise: "the address that the node tells Kafka's clients" },
   async load() {
+    const { loadZstd } = await import('../../record-batches/zstd.ts')
     await loadZstd()
     return import('./adapter.ts')
   },
