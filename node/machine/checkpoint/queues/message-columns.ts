@@ -271,7 +271,7 @@ export class MessageColumnReader {
     ) {
       throw new CheckpointFormatError('a message has invalid metadata')
     }
-    const deaths = Array.from({ length: count }, () => this.#readRecord(from))
+    const deaths = count === 0 ? [] : Array.from({ length: count }, () => this.#readRecord(from))
     const { key, priority } = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
     const sent = hasFlag(flags, SENT) ? from.text() : undefined
     const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
