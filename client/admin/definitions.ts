@@ -3,6 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
+import { LIMIT_NAMES, type LimitName, limitProblem } from '../../wire/model/cluster-limits.ts'
 import {
   type ExchangeKind,
   type ExchangeSettings,
@@ -112,6 +113,8 @@ export interface Definitions {
   })[]
   /** The overrides of `setQueues`, in the order in which they were set. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
+  /** The limits of the cluster that an operator has set with `setLimit`. */
+  readonly limits?: { readonly [Name in LimitName]?: number }
   /** RabbitMQ's policies and operator policies. */
   readonly policies?: readonly Policy[]
   /**
@@ -198,9 +201,10 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     schedules.push(...(part.schedules ?? []))
     after = part.after
   }
-  const { virtualHosts, policies, exchanges = [], settings = [], users = [] } = first ?? {}
+  const { virtualHosts, policies, limits, exchanges = [], settings = [], users = [] } = first ?? {}
   const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
   return {
+    ...(limits && { limits }),
     ...(virtualHosts && { virtualHosts }),
     queues,
     ...(streams && { streams }),
@@ -229,12 +233,28 @@ function withSortedSettings<Row extends { readonly settings: object }>(row: Row)
 
 /** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  const known = ['virtualHosts', 'queues', 'streams', 'exchanges', 'settings', 'policies', 'users', 'schedules']
-  const { virtualHosts, queues, streams, exchanges, settings, policies, users, schedules } = fieldsOf(
-    'the definitions',
-    value,
-    known,
-  )
+  const known = [
+    'virtualHosts',
+    'queues',
+    'streams',
+    'exchanges',
+    'settings',
+    'policies',
+    'users',
+    'schedules',
+    'limits',
+  ]
+  const {
+    virtualHosts,
+    queues,
+    streams,
+    exchanges,
+    settings,
+    policies,
+    users,
+    schedules,
+    limits = {},
+  } = fieldsOf('the definitions', value, known)
   for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
   for (const each of listOf('queues', queues)) {
     const {
@@ -269,6 +289,9 @@ export function readDefinitions(value: unknown): Definitions {
     const { queues: pattern, settings: set } = fieldsOf('a row of settings', each, ['queues', 'settings'])
     checkPattern(pattern)
     checkSettings(`settings of '${pattern}'`, set)
+  }
+  for (const [name, limit] of Object.entries(fieldsOf('the limits', limits, LIMIT_NAMES))) {
+    rejectProblem(limitProblem(name, limit))
   }
   for (const each of listOf('policies', policies)) {
     const fields = fieldsOf('a policy', each, POLICY_FIELDS)

@@ -7,6 +7,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
+import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
 import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
@@ -57,7 +58,9 @@ export async function importDefinitions(
   })
   // The client's own user is changed last, because the change may remove its permissions or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
-  const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
+  // The definitions may need a raised limit, and may exceed a lowered one.
+  const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]
+  const logins = ownLast.map(userPart)
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
   const send = async ({ about, command }: Part) => {
@@ -71,6 +74,13 @@ export async function importDefinitions(
   }
   for (const group of groupsOf(setup, () => 0)) await Promise.all(group.map(send))
   await Promise.all(logins.map(send))
+}
+
+/** Returns the commands for the limits that are above their defaults, or for the others. */
+function limitParts({ limits = {} }: Definitions, areRaised: boolean): Part[] {
+  return (Object.entries(limits) as [LimitName, number][])
+    .filter(([limit, value]) => value > defaultOf(limit) === areRaised)
+    .map(([limit, value]) => ({ about: `the limit '${limit}'`, command: { type: 'setLimit', limit, value } }))
 }
 
 type DryRunQuery = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
@@ -129,6 +139,7 @@ async function untilSupported(
     policies = [],
     users = [],
     schedules = [],
+    limits,
   }: Definitions,
   session: Session,
   settings: Settings,
@@ -140,6 +151,9 @@ async function untilSupported(
   }
   if (policies.length > 0)
     await session.machineVersion.until(POLICIES_VERSION, 'policies', settings.publishTimeoutMs, signal)
+  if (limits !== undefined) {
+    await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits', settings.publishTimeoutMs, signal)
+  }
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,

@@ -1,11 +1,12 @@
 /**
  * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides,
- * policies, schedules and users, without any message. An import of definitions uses it to learn whether the cluster would reject
- * a part, before it changes anything. The real command handlers run, so no rule is written twice.
+ * policies, limits, schedules and users, without any message. An import of definitions uses it to learn whether the
+ * cluster would reject a part, before it changes anything. The real command handlers run, so no rule is written twice.
  */
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
+import { clusterLimits, LIMIT_NAMES } from '../../wire/model/cluster-limits.ts'
 import { denyCommand } from './commands/permissions.ts'
 import { invalid } from './commands/result.ts'
 import { declareStream } from './commands/streams/streams.ts'
@@ -29,6 +30,7 @@ const COMMANDS: readonly unknown[] = [
   'overrideSettings',
   'setPolicy',
   'setUser',
+  'setLimit',
   'setSchedule',
   'declareStream',
   'declareGroup',
@@ -59,7 +61,11 @@ export class DryRun {
     const stranger = new Session(0, '', 0, 0, 0)
     const queues = [...state.queues.values()]
     yield* copyQueues(queues, copy, (owner) => (owner === session ? run.#session : stranger))
+    // The streams may exceed a limit that was lowered, so the real limits apply only after they are copied.
+    for (const name of LIMIT_NAMES) copy.limits.set(name, clusterLimits[name].highest)
     yield* copyStreams(state, copy, stranger)
+    copy.limits.clear()
+    for (const [name, value] of state.limits) copy.limits.set(name, value)
     // The queues' settings are copied only now, because they may name other queues and streams.
     yield* copySettings(queues, copy)
     yield* copyExchanges(state, copy)

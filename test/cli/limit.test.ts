@@ -30,3 +30,18 @@ it('meshmq limit sets, lists and resets limits, and the metrics show them', asyn
   await run('limit reset partitions')
   await declare('b')
 })
+
+it('Definitions carry the limits to another cluster, also one that is below the use', async () => {
+  const [from, to] = await Promise.all([0, 1].map(async () => closeAfterTest(await TestMesh.start({}, 1)).client('n1')))
+  await from!.admin.setLimit('storeKeys', 3_000_000)
+  await from!.store('s').declare({ maxKeys: 2_500_000 })
+  await from!.stream('t').declare({ retention: 'forever', partitions: 3 })
+  await from!.admin.setLimit('partitions', 2)
+  const definitions = await from!.admin.exportDefinitions()
+  expect(definitions.limits).toEqual({ partitions: 2, storeKeys: 3_000_000 })
+  // The second import begins with a dry run in a cluster that exceeds its limit.
+  for (const _ of [0, 1]) await to!.admin.importDefinitions(definitions)
+  expect(await to!.admin.exportDefinitions()).toEqual(definitions)
+  const more = to!.admin.importDefinitions({ streams: [{ stream: 'u', retention: 'forever' }] })
+  await expect(more).rejects.toThrow(/^nothing was imported.*limit set partitions/)
+})

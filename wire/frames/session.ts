@@ -6,6 +6,7 @@
 
 import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
+import type { LimitName } from '../model/cluster-limits.ts'
 import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
@@ -457,6 +458,8 @@ export interface Definitions {
   readonly exchanges?: readonly DefinedExchange[]
   /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
   readonly virtualHosts?: readonly string[]
+  /** The limits that an operator has set. Only on the first page, and absent if there is none. */
+  readonly limits?: { readonly [Name in LimitName]?: number }
   /** The policies. Only on the first page, and absent if there is none. */
   readonly policies?: readonly ListedPolicy[]
   /** The queue settings that operators have overridden, by name or pattern. Only on the first page, like the users. */

@@ -83,7 +83,7 @@ export function defaultOf(name: LimitName): number {
   return byDefault ?? fixed()
 }
 
-export function isLimitName(name: unknown): name is LimitName {
+function isLimitName(name: unknown): name is LimitName {
   return typeof name === 'string' && Object.hasOwn(clusterLimits, name)
 }
 

@@ -163,6 +163,7 @@ async function printResult(
     ...(policies.length > 0 && { policies }),
     users,
     ...(schedules && { schedules }),
+    ...(definitions.limits && { limits: Object.keys(definitions.limits) }),
   })
   if (options.json) {
     const imported = Object.fromEntries(lists.map(([name, { length }]) => [name, length]))

@@ -52,5 +52,16 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const hosts = state.exchanges.virtualHosts.size > 0 && { virtualHosts: virtualHostNames(state) }
   const streams = state.streams.size > 0 && { streams: definedStreams(state) }
   const policies = state.policies.count > 0 && { policies: listedPolicies(state) }
-  return { queues, ...streams, ...hosts, ...policies, exchanges: definedExchanges(state), settings, users, ...rest }
+  const limits = state.limits.size > 0 && { limits: Object.fromEntries([...state.limits].sort()) }
+  return {
+    queues,
+    ...streams,
+    ...hosts,
+    ...policies,
+    ...limits,
+    exchanges: definedExchanges(state),
+    settings,
+    users,
+    ...rest,
+  }
 }
