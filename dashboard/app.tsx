@@ -47,17 +47,17 @@ interface Page {
 
 const pages: readonly Page[] = [
   { path: '', title: 'Overview', needs: ['observe'], View: Overview },
-  { path: 'queues', title: 'Queues', needs: ['observe', 'queues'], View: Queues, One: QueuePage },
-  { path: 'dead-letters', title: 'Dead letters', needs: ['observe', 'queues'], View: DeadLetters },
-  { path: 'streams', title: 'Streams', needs: ['observe', 'queues'], View: Streams, One: StreamPage },
+  { path: 'queues', title: 'Queues', needs: ['observe', 'read'], View: Queues, One: QueuePage },
+  { path: 'dead-letters', title: 'Dead letters', needs: ['observe', 'read'], View: DeadLetters },
+  { path: 'streams', title: 'Streams', needs: ['observe', 'read'], View: Streams, One: StreamPage },
   {
     path: 'schedules',
     title: 'Schedules',
-    needs: ['observe', 'queues', 'publish'],
+    needs: ['observe', 'write', 'publish'],
     View: Schedules,
     One: SchedulePage,
   },
-  { path: 'exchanges', title: 'Exchanges', needs: ['observe', 'queues'], View: Exchanges, One: ExchangePage },
+  { path: 'exchanges', title: 'Exchanges', needs: ['observe', 'read'], View: Exchanges, One: ExchangePage },
   { path: 'virtual-hosts', title: 'Virtual hosts', needs: ['observe'], View: VirtualHosts },
   { path: 'connections', title: 'Connections', needs: ['observe'], View: Connections },
   { path: 'nodes', title: 'Nodes', needs: ['observe'], View: Nodes },
@@ -121,7 +121,7 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
         ))}
       </nav>
       <header>
-        {(may('observe') || may('queues')) && <FindMessage />}
+        {(may('observe') || may('read')) && <FindMessage />}
         <span class="node">
           {status !== undefined && (
             <>

@@ -1,10 +1,10 @@
 /** The permissions of the logged-in user. They only decide what the pages offer: the cluster checks every call. */
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { isAllowed, type Permission, type Permissions } from '../wire/model/permissions.ts'
+import { isAllowed, type Need, type Permissions } from '../wire/model/permissions.ts'
 
 /** Whether the user has the permission for the topic or queue. Without a subject: for any. */
-export type May = (right: Permission, subject?: string) => boolean
+export type May = (right: Need, subject?: string) => boolean
 
 export const MayContext = createContext<May>(() => true)
 

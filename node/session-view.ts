@@ -4,7 +4,7 @@
  */
 
 import { MeshError } from '../wire/errors.ts'
-import { missingPermission, type Permission } from '../wire/model/permissions.ts'
+import { missingPermission, type Need } from '../wire/model/permissions.ts'
 import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'
@@ -15,40 +15,44 @@ import type { NodeCore } from './core/core.ts'
  * The permissions for each method of the view. A session may call a method for a name if its user has one of these
  * permissions for that name. `owner` stands for the session that the queue of this name is exclusive to.
  */
-const viewPermissions: Readonly<Record<ViewMember, readonly (Permission | 'owner')[]>> = {
-  queueInfo: ['queues', 'owner'],
-  queueStats: ['queues', 'owner'],
-  isEmpty: ['queues'],
-  needsRenewal: ['queues'],
-  sharedQueueNames: ['queues'],
-  keepsDeadLetters: ['queues'],
-  deadLetterSources: ['queues'],
+const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>> = {
+  queueInfo: ['see', 'owner'],
+  // AMQP's reply to a declaration has the numbers of messages and consumers.
+  queueStats: ['see', 'owner'],
+  isEmpty: ['read'],
+  needsRenewal: ['read'],
+  sharedQueueNames: ['see'],
+  keepsDeadLetters: ['see'],
+  deadLetterSources: ['see'],
   // The publisher to an SNS topic evaluates the filters and the delays of the topic's subscriptions.
-  exchangeNames: ['queues', 'publish'],
-  exchangeProtocol: ['queues', 'publish'],
-  bindingsFrom: ['queues', 'publish'],
-  targetProtocol: ['publish'],
-  streamMetadata: ['queues'],
-  allStreamMetadata: ['queues'],
-  streamCounts: ['queues'],
-  streamInfo: ['queues'],
-  partition: ['queues'],
-  watchStream: ['queues'],
-  readStream: ['queues'],
-  readPartition: ['queues'],
-  latestTimestamp: ['queues'],
-  findTimestamp: ['queues'],
-  consumerGroup: ['queues'],
-  consumerGroups: ['queues'],
-  isCommitting: ['queues'],
-  describeKey: ['queues'],
-  keyNames: ['queues'],
-  whyUnusable: ['queues'],
-  poppable: ['queues'],
-  nextPopped: ['queues'],
-  feedsOthers: ['queues'],
-  unread: ['queues'],
-  needsOf: ['queues'],
+  exchangeNames: ['see', 'publish'],
+  exchangeProtocol: ['see', 'publish'],
+  bindingsFrom: ['see', 'publish'],
+  targetProtocol: ['publishTo'],
+  streamMetadata: ['see stream'],
+  allStreamMetadata: ['see stream'],
+  streamCounts: ['see stream'],
+  streamInfo: ['read stream'],
+  // The reply to a Produce has the partition's first offset.
+  partition: ['see stream'],
+  readablePartition: ['read stream'],
+  watchStream: ['read stream'],
+  readStream: ['read stream'],
+  readPartition: ['read stream'],
+  latestTimestamp: ['read stream'],
+  findTimestamp: ['read stream'],
+  consumerGroup: ['read group', 'configure group'],
+  consumerGroups: ['read group', 'configure group'],
+  isCommitting: ['read group'],
+  // A write such as HSET or SETNX depends on the present value. Commands that reply with it need `read` in the machine.
+  describeKey: ['see'],
+  keyNames: ['see'],
+  whyUnusable: ['see'],
+  poppable: ['read'],
+  nextPopped: ['read'],
+  feedsOthers: ['see'],
+  unread: ['read'],
+  needsOf: ['see'],
 }
 
 export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFacts {
@@ -92,7 +96,7 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     if (session === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
     if (allows(member, name)) return session
     session.audit.rejected({ action: 'readStream', subject: name, isRoutine: true }, 'Forbidden')
-    const missing = viewPermissions[member][0] as Permission
+    const missing = viewPermissions[member][0] as Need
     throw new MeshError('Forbidden', missingPermission(session.user.name, missing, name))
   }
   /**
@@ -118,6 +122,7 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
   }
   return {
     allows,
+    may: (need, name) => gateway.session(id)?.may(need, name) === true,
     queueInfo: lookup('queueInfo', queues.info),
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
     isEmpty: lookup('isEmpty', (name) => queues.isEmptyAt(name, replica.wallNow())),
@@ -144,6 +149,7 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     streamCounts: lookup('streamCounts', streams.counts),
     streamInfo: read('streamInfo', (name, wallMs?: number) => reads.streams.infoAt(name, wallMs)),
     partition: lookup('partition', streams.partition),
+    readablePartition: lookup('readablePartition', streams.partition),
     watchStream: (name, onChange) => (allows('watchStream', name) ? reads.partitions.watch(name, onChange) : () => {}),
     readStream: async (name, cursor) =>
       await reads.readStream(check('readStream', name), name, cursor, () => check('readStream', name)),

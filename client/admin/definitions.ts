@@ -23,6 +23,7 @@ import {
   type DeniedPatterns,
   loginNameProblem,
   PASSWORD_HASH,
+  SCRAM_VERIFIERS,
   TOKEN_DIGEST,
   type UserRights,
   WRAPPED_PASSWORD_HASH,
@@ -125,6 +126,8 @@ export interface Definitions {
     readonly user: string
     /** The password hash, as exported. An empty string removes the password. */
     readonly password?: string
+    /** The SCRAM verifiers of that password, as exported. */
+    readonly scram?: string
     /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>
     /**
@@ -188,7 +191,7 @@ const STREAM_FIELDS = [
   'config',
 ]
 
-const USER_FIELDS = ['user', 'password', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas']
+const USER_FIELDS = ['user', 'password', 'scram', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
   const queues: DefinedQueue[] = []
@@ -346,12 +349,15 @@ function about(subject: string, check: () => unknown): void {
 }
 
 function checkUser(fields: Readonly<Record<string, unknown>>): void {
-  const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
+  const { user, password, scram, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
   const has = (value: unknown, form: RegExp) => typeof value === 'string' && form.test(value)
   const isHash = has(password, PASSWORD_HASH) || has(password, WRAPPED_PASSWORD_HASH)
   const problems = [
     typeof user === 'string' ? loginNameProblem('user', user) : 'the name must be a string',
     password && !isHash ? 'the password is not a hash as an export has it' : undefined,
+    scram !== undefined && !(isHash && has(scram, SCRAM_VERIFIERS))
+      ? 'scram is not as an export has it, with a password'
+      : undefined,
     ...Object.entries(fieldsOf('tokens', tokens)).map(([name, digest]) => {
       const isDigest = digest === null || has(digest, TOKEN_DIGEST)
       return isDigest ? loginNameProblem('token', name) : `the token '${name}' is not a digest as an export has it`

@@ -9,6 +9,8 @@ import {
   accessKeyProblem,
   type DeniedPatterns,
   deniedProblem,
+  FINE_PERMISSIONS_VERSION,
+  hasFinePatterns,
   loginNameProblem,
   patternPermissions,
   permissionProblem,
@@ -17,7 +19,7 @@ import {
 } from '../../wire/model/permissions.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { defined, rejectUnknown, type Settings } from '../base/options.ts'
+import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** The machine version that introduced users. */
@@ -31,6 +33,11 @@ const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPer
 export interface UserChanges {
   /** The new password. Null removes it. */
   readonly password?: string | null | undefined
+  /**
+   * True lets Kafka clients use the new `password` with SCRAM. The cluster then also stores verifiers, from which a weak
+   * password is much cheaper to guess than from its hash. False removes them, and so does a new password without `scram`.
+   */
+  readonly scram?: boolean | undefined
   /**
    * Tokens by names of your choice, up to 100, each of 16 characters or more. Null removes one. Several tokens allow a
    * rotation without downtime.
@@ -79,15 +86,19 @@ export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits)
 }
 
 /**
- * Waits until the cluster's machine version supports the access keys, quotas and denied patterns in a change of a user,
- * if the change has any. An older version would silently ignore them.
+ * Waits until the cluster's machine version supports all parts of a change of a user. An older version would reject or
+ * silently ignore some.
  */
 export async function untilLimitsApply(
   session: Session,
   settings: Settings,
-  { accessKeys, denied = {}, quotas = {} }: Limits,
+  { accessKeys, rights, denied = {}, quotas = {}, scram }: Limits & { readonly scram?: unknown },
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  if (scram || hasFinePatterns({ rights, denied })) {
+    const feature = scram ? 'logins with SCRAM' : "prefix patterns and the permissions 'read', 'write' and 'configure'"
+    await session.machineVersion.until(FINE_PERMISSIONS_VERSION, feature, settings.publishTimeoutMs, signal)
+  }
   if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
   if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
   await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
@@ -117,15 +128,26 @@ export async function setUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  rejectUnknown('setUser', changes, ['password', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas'], 'second')
-  const { password, tokens, accessKeys, rights, denied, quotas } = changes ?? {}
+  rejectUnknown(
+    'setUser',
+    changes,
+    ['password', 'scram', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas'],
+    'second',
+  )
+  const { password, scram, tokens, accessKeys, rights, denied, quotas } = changes ?? {}
+  if (flag('scram', scram, false) && typeof password !== 'string') {
+    throw new MeshError(
+      'Validation',
+      'scram needs the password in the same call, since the cluster stores only its hash',
+    )
+  }
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = signalOf(options)
   await untilSupported(session, settings, signal)
   await untilLimitsApply(session, settings, changes ?? {}, signal)
   await preventLockout(session, changes, signal)
-  const hash = (what: 'hashPassword' | 'digestToken', secret: string | null) =>
+  const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
   const digests: Record<string, string | null> = {}
   for (const [name, token] of Object.entries(defined(tokens ?? {}))) digests[name] = await hash('digestToken', token)
@@ -133,6 +155,7 @@ export async function setUser(
     type: 'setUser',
     user,
     ...(password !== undefined && { password: await hash('hashPassword', password) }),
+    ...(scram !== undefined && { scram: await hash('scramVerifiers', scram ? password! : null) }),
     ...(tokens !== undefined && { tokens: digests }),
     ...(accessKeys !== undefined && { accessKeys: defined(accessKeys ?? {}) }),
     ...(rights !== undefined && { rights: defined(rights) }),
@@ -164,7 +187,7 @@ async function command(session: Session, settings: Settings, signal: AbortSignal
  */
 export async function preventLockout(
   session: Session,
-  changes: UserChanges,
+  changes: Pick<UserChanges, 'password' | 'tokens' | 'rights'>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const { isOpen } = await usersOf(session, signal).catch((error: unknown) => {

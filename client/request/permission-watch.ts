@@ -4,7 +4,7 @@
  * waits for the promise `closed` of a responder or listener.
  */
 import { MeshError } from '../../wire/errors.ts'
-import { covers, overlaps, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'
+import { isAllowedForSome, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'
 import type { Clock } from '../base/clock.ts'
 import type { ClosedPromise } from '../base/closed-promise.ts'
 
@@ -65,13 +65,13 @@ export class PermissionWatch {
     const { permissions } = (await status(POLL_MS).catch(() => ({}))) as { permissions?: Permissions }
     for (const watched of observed) {
       const { permission, pattern, fail } = watched
-      if (permissions === undefined || !this.#watched.has(watched) || allowsAny(permissions, watched)) continue
+      if (
+        permissions === undefined ||
+        !this.#watched.has(watched) ||
+        isAllowedForSome(permissions, permission, pattern)
+      )
+        continue
       fail(new MeshError('Forbidden', `the user has lost the right '${permission}' for '${pattern}'`))
     }
   }
-}
-
-function allowsAny({ rights, denied }: Permissions, { permission, pattern }: Watched): boolean {
-  if (denied?.[permission]?.some((each) => covers(each, pattern))) return false
-  return rights[permission]?.some((each) => overlaps(each, pattern)) === true
 }

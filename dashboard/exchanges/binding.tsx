@@ -73,7 +73,7 @@ export function Unbind({ binding, refresh }: { readonly binding: ExchangeBinding
     refresh()
     return 'The binding is removed.'
   }
-  if (!useMay()('queues', destination)) return null
+  if (!useMay()('configure', destination)) return null
   return (
     <Action
       label="Unbind"

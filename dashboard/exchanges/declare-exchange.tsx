@@ -28,7 +28,7 @@ export function DeclareExchange() {
     location.hash = linkTo('exchanges', exchange)
     return `The exchange ${exchange} is declared.`
   }
-  if (!useMay()('queues')) return null
+  if (!useMay()('configure')) return null
   return (
     <Action
       label="Declare exchange"

@@ -82,7 +82,7 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
             </td>
             <td class="number">{count(row.messages)}</td>
             <td class="number">
-              {may('queues', row.queue) && (
+              {may('write', row.queue) && (
                 <Action
                   label="Redrive"
                   question={`Moves ${counted(row.messages, 'dead letter')} (${row.reason}) back to the queue ${row.queue}.`}
@@ -97,7 +97,7 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
       <div class="title">
         <h2>{chosen === undefined ? `In ${holder}` : `From ${chosen.queue}, ${chosen.reason}`}</h2>
         <p class="buttons">
-          {counts.length > 1 && may('queues', origin) && (
+          {counts.length > 1 && may('write', origin) && (
             <Action
               label="Redrive all"
               question={`Moves ${counted(total, 'dead letter')} back to the queues that they came from.`}

@@ -30,7 +30,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
   }
   return (
     <>
-      {origin !== undefined && state === 'ready' && may('queues', origin) && (
+      {origin !== undefined && state === 'ready' && may('write', origin) && (
         <Action
           label="Retry"
           question={`Moves the message ${id} back to the end of the queue ${origin}.`}
@@ -43,14 +43,14 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
           }
         />
       )}
-      {state === 'delayed' && may('queues', name) && (
+      {state === 'delayed' && may('configure', name) && (
         <Action
           label="Promote"
           question={`The message ${id} becomes due now.`}
           run={() => report(queue.promote(id), 'The message is due.', 'the message is no longer delayed')}
         />
       )}
-      {(may('queues', name) || (origin !== undefined && may('queues', origin))) && (
+      {(may('configure', name) || (origin !== undefined && may('configure', origin))) && (
         <Action
           label="Remove"
           isDangerous

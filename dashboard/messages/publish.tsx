@@ -51,7 +51,7 @@ export function PublishOnTopic() {
 
 export function SendToQueue({ queue }: { readonly queue: string }) {
   const client = useClient()
-  if (!useMay()('queues', queue)) return null
+  if (!useMay()('write', queue)) return null
   return (
     <Action
       label="Send message"
@@ -75,7 +75,7 @@ export function PublishToExchange({ exchange }: { readonly exchange: string }) {
     checkDestination(destination)
     return published(await raw.send(destination, encodeChecked(body, options), attributesOf(options, true)))
   }
-  if (!useMay()('publish')) return null
+  if (!useMay()('publishTo')) return null
   return (
     <Action
       label="Publish message"

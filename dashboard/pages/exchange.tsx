@@ -46,8 +46,8 @@ export function ExchangePage({ route }: PageProps) {
             <ExchangeBadges exchange={exchange} />
             <p class="buttons">
               {!exchange.internal && <PublishToExchange exchange={name} />}
-              {may('queues') && <Bind exchange={name} refresh={refresh} />}
-              {may('queues', name) && !isBuiltIn(name) && <DeleteExchange exchange={exchange} />}
+              {may('configure') && <Bind exchange={name} refresh={refresh} />}
+              {may('configure', name) && !isBuiltIn(name) && <DeleteExchange exchange={exchange} />}
             </p>
           </>
         )}

@@ -48,7 +48,11 @@ export function StreamPage({ route }: PageProps) {
     <>
       <div class="title">
         <h1>{name}</h1>
-        <p class="buttons">{stats !== undefined && may('manage') && <DeleteStream stream={stats} />}</p>
+        <p class="buttons">
+          {stats !== undefined && (may('manage') || may('delete stream', stats.stream)) && (
+            <DeleteStream stream={stats} />
+          )}
+        </p>
       </div>
       {isNotFound(error) ? <Nothing>There is no such stream.</Nothing> : <Failure error={error} />}
       {stats !== undefined && <Contents route={route} stream={stats} />}
@@ -70,7 +74,7 @@ function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<Stre
 function Contents({ route, stream }: StreamProps) {
   const { retention, bindings, partitions, oldest, maxKeys, maxBytes } = stream
   const isStore = retention === 'latest'
-  const mayRead = useMay()('queues', stream.stream)
+  const mayRead = useMay()('read stream', stream.stream)
   const chosen = Number(route.params.get('partition'))
   const partition = partitions[chosen] === undefined ? 0 : chosen
   const hasSeveral = partitions.length > 1

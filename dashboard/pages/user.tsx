@@ -157,9 +157,10 @@ function Rights({ user: { rights, denied = {} } }: { readonly user: UserInfo }) 
   )
 }
 
-function Logins({ user: { user: name, hasPassword, tokens, accessKeys = [] }, change }: ChangeProps) {
+function Logins({ user: { user: name, hasPassword, hasScram, tokens, accessKeys = [] }, change }: ChangeProps) {
   const logins = [
     ...(hasPassword ? [{ text: 'Password', changes: { password: null } }] : []),
+    ...(hasScram ? [{ text: 'SCRAM for Kafka', changes: { scram: false } }] : []),
     ...tokens.map((token) => ({ text: `Token ${token}`, changes: { tokens: { [token]: null } } })),
     ...accessKeys.map((id) => ({ text: `Access key ${id}`, changes: { accessKeys: { [id]: null } } })),
   ]

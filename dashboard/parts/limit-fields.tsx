@@ -13,7 +13,15 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
 }
 export const QUOTAS = Object.keys(quotaLabels) as readonly (keyof UserQuotas)[]
 
-const DENIABLE: readonly (keyof DeniedPatterns)[] = ['publish', 'subscribe', 'respond', 'queues']
+const DENIABLE: readonly (keyof DeniedPatterns)[] = [
+  'publish',
+  'subscribe',
+  'respond',
+  'read',
+  'write',
+  'configure',
+  'queues',
+]
 
 export function QuotaFields({ quotas = {} }: { readonly quotas: UserQuotas | undefined }) {
   return (

@@ -14,7 +14,10 @@ const patterns: Partial<Record<Right, string>> = {
   publish: 'topics to publish on, and to send requests on',
   subscribe: 'topics to subscribe to, and to bind queues to',
   respond: 'topics to answer requests on',
-  queues: 'queues to declare, send to, consume, read and purge',
+  read: 'queues, streams, groups and keys to consume and read',
+  write: 'queues, streams, exchanges and keys to send and append to',
+  configure: 'queues, streams and exchanges to create, change, bind, purge and delete',
+  queues: 'the three above together, but without deleting',
 }
 
 export function RightFields({ rights }: { readonly rights: UserRights }) {
@@ -30,7 +33,8 @@ export function RightFields({ rights }: { readonly rights: UserRights }) {
         </label>
       ))}
       <p class="quiet">
-        Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number.
+        Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number, and{' '}
+        <code>shop-*</code> for every name with that prefix.
       </p>
       {Object.entries(patterns).map(([right, text]) => (
         <PatternField key={right} name={right} value={rights[right as Right]}>

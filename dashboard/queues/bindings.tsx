@@ -39,7 +39,7 @@ export function Bindings({ queue: stats, refresh }: { readonly queue: QueueStats
               <code>{pattern}</code>
             </td>
             <td class="number">
-              {may('queues', name) && (
+              {may('configure', name) && (
                 <Action
                   label="Unbind"
                   isDangerous
@@ -64,7 +64,7 @@ export function Bindings({ queue: stats, refresh }: { readonly queue: QueueStats
           </tr>
         ))}
       </Table>
-      {may('queues', name) && (
+      {may('configure', name) && (
         <p class="buttons">
           {may('subscribe') && (
             <Action

@@ -29,7 +29,7 @@ export function DeclareQueue() {
     location.hash = linkTo('queues', queue.name)
     return `The queue ${queue.name} is declared.`
   }
-  if (!may('queues')) return null
+  if (!may('configure')) return null
   return (
     <Action
       label="Declare queue"

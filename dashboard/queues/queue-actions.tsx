@@ -22,6 +22,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
   const may = useMay()
+  const mayManage = may('manage') || may('delete', name)
   const queue = useClient().queue(name)
   const resume = async () => {
     await queue.resume()
@@ -52,17 +53,17 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   return (
     <p class="buttons">
       <SendToQueue queue={name} />
-      {may('manage') && stats.paused && (
+      {mayManage && stats.paused && (
         <Action label="Resume" question="The queue delivers messages again." run={resume} />
       )}
-      {may('manage') && !stats.paused && (
+      {mayManage && !stats.paused && (
         <Action
           label="Pause"
           question="The queue delivers no messages until it is resumed. It still accepts new ones."
           run={pause}
         />
       )}
-      {may('queues', name) && (
+      {may('read', name) && may('write') && (
         <Action
           label="Move messages"
           question={`Moves ${counted(ready - staying, 'ready message')} of ${name} to the end of another queue.${stayingNote}`}
@@ -70,7 +71,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
           run={move}
         />
       )}
-      {(may('manage') || may('queues', name)) && (
+      {(may('manage') || may('configure', name)) && (
         <Action
           label="Purge"
           isDangerous
@@ -78,7 +79,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
           run={purge}
         />
       )}
-      {may('manage') && name !== DEFAULT_DEAD_LETTERS && (
+      {mayManage && name !== DEFAULT_DEAD_LETTERS && (
         <Action
           label="Delete queue"
           isDangerous

@@ -53,7 +53,7 @@ export function AddSchedule({ refresh }: { readonly refresh: () => void }) {
     refresh()
     return `The schedule ${id} is added.`
   }
-  if (!may('publish') && !may('queues')) return null
+  if (!may('publish') && !may('write')) return null
   return (
     <Action
       label="Add schedule"
@@ -113,7 +113,7 @@ export function ScheduleActions({ id, refresh }: { readonly id: string; readonly
     refresh()
     return `The schedule ${id} is removed.`
   }
-  if (!may('publish') && !may('queues') && !may('manage')) return null
+  if (!may('publish') && !may('write') && !may('manage')) return null
   return (
     <>
       <Action label="Run now" question={`Publishes the message of ${id} once. Its next due time stays.`} run={run} />

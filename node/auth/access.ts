@@ -6,7 +6,7 @@
  * at once, for open connections too. A token from the configuration grants all permissions. While the node has no
  * tokens and the cluster has no users, every caller has all permissions.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import {
@@ -14,7 +14,7 @@ import {
   isAllowed,
   loginNameProblem,
   missingPermission,
-  type Permission,
+  type Need,
   type Permissions,
 } from '../../wire/model/permissions.ts'
 import { systemClock } from '../base/clock.ts'
@@ -23,6 +23,7 @@ import type { Logger } from '../logging/logger.ts'
 import { AccessKeys } from './access-keys.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
+import { deriveVerifiers, type ScramHash, type ScramVerifier, unmatchableVerifier, verifierIn } from './scram.ts'
 
 /** The maximum number of users whose verified passwords are cached. */
 const VERIFIED_MAX = 10_000
@@ -55,6 +56,8 @@ export interface KnownUser extends Permissions {
   readonly name: string
   /** The scrypt hash of the user's password; empty if the user has no password. */
   readonly password: string
+  /** The SCRAM verifiers of the password; empty unless the user has opted in. */
+  readonly scram: string
   /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
   /** The ids of the access keys. */
@@ -67,6 +70,7 @@ export interface UserDirectory {
   get(name: string): KnownUser | undefined
   withToken(digest: string): KnownUser | undefined
   withAccessKey(id: string): KnownUser | undefined
+  hasStream(name: string): boolean
 }
 
 export interface AccessOptions {
@@ -90,6 +94,7 @@ const noUsers: UserDirectory = {
   get: () => undefined,
   withToken: () => undefined,
   withAccessKey: () => undefined,
+  hasStream: () => false,
 }
 
 export class Access {
@@ -101,6 +106,8 @@ export class Access {
   /** Per user: a digest of the last verified password with its stored hash. Avoids running scrypt on every login. */
   readonly #verified = new Map<string, Buffer>()
   readonly #failureLog: FailedLoginLog | undefined
+  /** Derives the SCRAM salts that are shown for users without verifiers. With a cluster secret, all nodes show the same. */
+  readonly #saltKey: string | Buffer
   #failed = 0
 
   /** `tokens` are the client tokens from the node's configuration, without white space around them. */
@@ -108,6 +115,7 @@ export class Access {
     this.#tokens = tokens.map(digest)
     this.#ownToken = options.ownToken === undefined ? undefined : digest(options.ownToken)
     this.#options = options
+    this.#saltKey = options.secret || randomBytes(32)
     const { clock = systemClock, logger } = options
     this.#logins = new LoginThrottle(clock)
     this.#accessKeys = new AccessKeys(options.accessKeySecret)
@@ -172,6 +180,28 @@ export class Access {
     return known === undefined ? undefined : { name: known.name, kind: 'user', proof }
   }
 
+  /**
+   * Returns the verifier for the start of a SCRAM login. A user without verifiers gets one that matches no password, so
+   * that the exchange does not reveal who exists.
+   */
+  scramVerifier(name: string, hash: ScramHash): ScramVerifier {
+    const stored = this.#users.get(name)?.scram
+    return stored ? verifierIn(stored, hash) : unmatchableVerifier(hash, this.#saltKey, name)
+  }
+
+  /**
+   * Completes a SCRAM login, under the same throttle as logins with a password. `isRight` says whether the client's proof
+   * has matched `verifier`. Rejects like `authenticate`.
+   */
+  async authenticateScram(name: string, verifier: ScramVerifier, isRight: boolean, address = ''): Promise<User> {
+    // The proofs of one password all differ. The right ones share a check, since a client opens many connections at once.
+    await this.#logins.attempt(name, address, async () => isRight, isRight ? verifier.stored : Symbol())
+    const known = this.#users.get(name)
+    if (!isRight || known === undefined || known.scram !== verifier.stored)
+      throw this.rejectLogin({ user: name }, address)
+    return { name, kind: 'user', proof: known.password }
+  }
+
   /** Counts and logs a failed login. Returns the error for the caller, which reveals nothing about users. */
   rejectLogin({ token, user, password }: Credentials, address?: string): MeshError {
     this.#failed++
@@ -221,7 +251,7 @@ export class Access {
    * Whether the user has the permission for `subject`, which is a topic, a queue name, or a pattern. For a pattern the
    * permission must cover every matching name. Without a subject, the permission for any one name suffices.
    */
-  may(user: User | undefined, permission: Permission, subject?: string): boolean {
+  may(user: User | undefined, permission: Need, subject?: string): boolean {
     switch (user?.kind) {
       case undefined:
         return false
@@ -229,8 +259,13 @@ export class Access {
         return this.isOpen
       case 'tokenHolder':
         return true
-      case 'user':
-        return isAllowed(this.#users.get(user.name), permission, subject)
+      case 'user': {
+        const known = this.#users.get(user.name)
+        if (isAllowed(known, permission, subject)) return true
+        // `write` for a stream includes `publish` for the topic that has the stream's name.
+        const isOwnTopic = permission === 'publish' && subject !== undefined && this.#users.hasStream(subject)
+        return isOwnTopic && isAllowed(known, 'publishTo stream', subject)
+      }
     }
   }
 
@@ -240,7 +275,7 @@ export class Access {
   }
 
   /** Throws MeshError Forbidden, which names the permission, if the user does not have that permission. */
-  require(user: User, permission: Permission, subject?: string): void {
+  require(user: User, permission: Need, subject?: string): void {
     if (!this.may(user, permission, subject))
       throw new MeshError('Forbidden', missingPermission(user.name, permission, subject))
   }
@@ -254,6 +289,11 @@ export class Access {
   /** Hashes a new password for storage in the replicated state. It waits in the same queue as password checks. */
   hashPassword(password: string, address = ''): Promise<string> {
     return this.#logins.enqueue(address, () => hashPassword(password))
+  }
+
+  /** Derives the SCRAM verifiers of a new password, in the same queue. */
+  deriveVerifiers(password: string, address = ''): Promise<string> {
+    return this.#logins.enqueue(address, () => deriveVerifiers(password))
   }
 
   /** Returns the digest under which the replicated state stores a new token. */

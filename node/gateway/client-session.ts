@@ -29,7 +29,7 @@ import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { toVersion5 } from '../../wire/frames/version-5.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { Permission } from '../../wire/model/permissions.ts'
+import type { Need } from '../../wire/model/permissions.ts'
 import type { Access, User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -139,12 +139,12 @@ export class ClientSession {
   }
 
   /** Whether the user has the permission now (node/auth/access.ts). */
-  may(permission: Permission, subject?: string): boolean {
+  may(permission: Need, subject?: string): boolean {
     return this.#options.access.may(this.user, permission, subject)
   }
 
   /** Throws MeshError Forbidden unless the user has the permission. */
-  require(permission: Permission, subject?: string): void {
+  require(permission: Need, subject?: string): void {
     this.#options.access.require(this.user, permission, subject)
   }
 

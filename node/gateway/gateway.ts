@@ -164,6 +164,7 @@ export class Gateway implements ClientEffects {
       }
       const admit = (user: User) => this.#admit({ socket, user, hello: read(), bytes: frame.length })
       if (socket.accessKeyId !== undefined) return admit(access.userOfAccessKey(socket.accessKeyId))
+      if (socket.verifiedUser !== undefined) return admit({ ...socket.verifiedUser, kind: 'user' })
       // Try a synchronous login first, so that clients are admitted in the order of their hellos. Only a slow password
       // check is asynchronous.
       const user = access.authenticateSync(credentials)

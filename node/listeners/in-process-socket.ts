@@ -20,6 +20,8 @@ export interface RemoteClient {
   readonly address: string | undefined
   /** The access key whose signature the adapter has verified. It replaces the credentials in the `hello` frame. */
   readonly accessKeyId?: string | undefined
+  /** The user whose SCRAM proof an adapter has verified. It replaces the credentials in the `hello` frame. */
+  readonly verifiedUser?: FrameSocket['verifiedUser']
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
   /** Calls back each time that the send buffer is empty. Returns a function that removes the handler. */
@@ -98,6 +100,10 @@ export class InProcessSocket implements FrameSocket {
 
   get address(): string | undefined {
     return this.#remote?.address
+  }
+
+  get verifiedUser(): FrameSocket['verifiedUser'] {
+    return this.#remote?.verifiedUser
   }
 
   get accessKeyId(): string | undefined {

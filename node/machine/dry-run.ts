@@ -7,7 +7,7 @@
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { clusterLimits, LIMIT_NAMES } from '../../wire/model/cluster-limits.ts'
-import { denyCommand } from './commands/permissions.ts'
+import { applyIfAllowed } from './commands/permissions.ts'
 import { invalid } from './commands/result.ts'
 import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
@@ -80,7 +80,7 @@ export class DryRun {
     context.frame = 0
     const row = COMMANDS.includes(fields?.type) ? commandOf(context, fields?.type) : undefined
     if (fields === undefined || row === undefined) return invalid('no such command in a dry run')
-    const result = denyCommand(this.#copy, this.#session, fields) ?? row.apply(context, this.#session, fields)
+    const result = applyIfAllowed(row.apply, context, this.#session, fields)
     return result !== undefined && 'code' in result ? result : undefined
   }
 }

@@ -45,6 +45,8 @@ export interface FrameSocket {
   readonly isFinal?: boolean
   /** The access key whose signature an adapter has verified. Only a socket within the process can have one. */
   readonly accessKeyId?: string | undefined
+  /** The user whose SCRAM proof an adapter has verified, with the password's hash at that time. Only within the process. */
+  readonly verifiedUser?: { readonly name: string; readonly proof?: string } | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /**

@@ -34,6 +34,8 @@ class Users implements UserDirectory {
     return [...this.all.values()].find(({ tokens }) => [...tokens.values()].includes(digest))
   }
 
+  hasStream = () => false
+
   withAccessKey(id: string): KnownUser | undefined {
     return [...this.all.values()].find(({ accessKeys }) => accessKeys.has(id))
   }
@@ -41,7 +43,7 @@ class Users implements UserDirectory {
   async set(name: string, rights: UserRights, password?: string, ...tokens: string[]): Promise<void> {
     const hash = password === undefined ? '' : await hashOf(password)
     const digests = new Map(tokens.map((token, i) => [`token-${i}`, digestToken(token)]))
-    this.all.set(name, { name, password: hash, tokens: digests, accessKeys: new Set(), rights })
+    this.all.set(name, { name, password: hash, scram: '', tokens: digests, accessKeys: new Set(), rights })
   }
 }
 

@@ -70,7 +70,7 @@ it('A new password comes from a file or a variable, and never from the command l
   await ann.close()
   const login = ['--user', 'ann', '--password-file', file]
   expect(JSON.parse((await mesh('cluster', 'status', '--json', ...login)).stdout)).toMatchObject({ node: 'n1' })
-  expect((await mesh('queue', 'declare', 'mine', ...login)).stderr).toContain("lacks the right 'queues' for 'mine'")
+  expect((await mesh('queue', 'declare', 'mine', ...login)).stderr).toContain("lacks the right 'configure' for 'mine'")
   const changed = { environment: { ...environment, MESHMQ_NEW_PASSWORD: 'from a variable' } }
   expect((await runCli(['user', 'passwd', 'ann'], changed)).code).toBe(0)
   const refused = connect(environment.MESHMQ_SERVERS!, { user: 'ann', password: 'from a file', logger: false })

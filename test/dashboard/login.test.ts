@@ -77,7 +77,7 @@ it('A user logs in with a password, and sees what the user may see', async () =>
   await watcher.getByRole('link', { name: 'Queues' }).click()
   await watcher.getByRole('link', { name: 'meshmq.dead-letters' }).waitFor()
   await watcher.getByRole('link', { name: 'jobs' }).click()
-  await sees(watcher, "lacks the right 'queues' for 'jobs'")
+  await sees(watcher, "lacks the right 'read' for 'jobs'")
   expect(await watcher.getByRole('main').getByRole('button').count()).toBe(0)
 
   const worker = await openAs('worker', 'another password', '')

@@ -112,12 +112,16 @@ export type ControlCommand =
    * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
    * removes the password or a token. `rights` replaces only the permissions that it lists. Since machine version 4.
    * Since version 5, `denied`, `quotas` and `accessKeys` also change only the items that they list; in `accessKeys`,
-   * true adds a key and null removes it.
+   * true adds a key and null removes it. Since version 6, `scram` has the SCRAM verifiers of `password`; null removes them,
+   * and so does a new password without them. With `ifPermissions`, the result is `Conflict` unless the user exists and
+   * that is its `permissionsText`.
    */
   | {
       readonly type: 'setUser'
       readonly user: string
       readonly password?: string | null
+      readonly scram?: string | null
+      readonly ifPermissions?: string
       readonly tokens?: Readonly<Record<string, string | null>>
       readonly accessKeys?: AccessKeyChanges
       readonly rights?: UserRights

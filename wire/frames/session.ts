@@ -182,6 +182,7 @@ export interface Query {
     | 'backup'
     | 'users'
     | 'hashPassword'
+    | 'scramVerifiers'
     | 'digestToken'
     | 'generateAccessKey'
     | 'definitions'
@@ -274,6 +275,8 @@ export interface UserInfo {
   readonly user: string
   /** Whether the user can log in with a password. */
   readonly hasPassword: boolean
+  /** True if Kafka clients can use the password with SCRAM. Absent otherwise. */
+  readonly hasScram?: true
   /** Names of the tokens. */
   readonly tokens: readonly string[]
   /** The ids of the access keys. Absent if the user has none. */

@@ -6,6 +6,9 @@
 import { limits } from '../limits.ts'
 import { patternProblem } from './names.ts'
 
+/** The machine version that introduced `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. */
+export const FINE_PERMISSIONS_VERSION = 6
+
 /** The permissions that take patterns, each with the kind of name that its patterns match. */
 export const patternPermissions = {
   /** Publish and send requests on matching topics. */
@@ -14,9 +17,26 @@ export const patternPermissions = {
   subscribe: 'topic',
   /** Respond to requests on matching topics. */
   respond: 'topic',
-  /** Declare, send to, consume and inspect queues with matching names. */
+  /** `read`, `write` and `configure` together, except that it does not allow deleting or pausing. */
   queues: 'queue',
+  /** Consume, read and inspect the queues, streams, stores, groups, keys and exchanges with matching names. */
+  read: 'queue',
+  /** Send, append and publish to them. */
+  write: 'queue',
+  /** Create, change, bind, purge and delete them. */
+  configure: 'queue',
 } as const
+
+/** The permissions into which `queues` is divided. */
+export const finePermissions = ['read', 'write', 'configure'] as const
+export type FinePermission = (typeof finePermissions)[number]
+
+/**
+ * A pattern of `read`, `write` or `configure` may be restricted to one kind of object, as in `#stream:shop-*`. Kafka's
+ * ACLs need that (ADR 47). `group` is a Kafka group, and `new-stream` allows only the creation of a stream.
+ */
+const objectKinds = ['stream', 'group', 'new-stream'] as const
+export type ObjectKind = (typeof objectKinds)[number]
 
 /** Boolean permissions, each with the phrase that describes it in errors. */
 export const plainPermissions = {
@@ -36,7 +56,8 @@ export type Permission = PatternRight | PlainRight
 
 /**
  * The permissions that are granted to a user. Patterns are as in bindings: `*` stands for one word, `#` for any number.
- * An absent permission is not granted.
+ * A pattern that ends in `*` within a word, such as `shop-*`, matches every name with that prefix. An absent permission
+ * is not granted.
  */
 export type UserRights = {
   readonly [R in PatternRight]?: readonly string[] | undefined
@@ -65,6 +86,9 @@ export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za
  * machine version 5.
  */
 export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
+/** The stored form of a password's SCRAM verifiers, as `deriveVerifiers` returns it. */
+export const SCRAM_VERIFIERS =
+  /^\$scram\$i=4096\$[A-Za-z0-9+/]{22}(?:\$[A-Za-z0-9+/]{43}){2}(?:\$[A-Za-z0-9+/]{86}){2}$/
 /** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
@@ -107,34 +131,167 @@ export function isPlainPermission(permission: string): permission is PlainRight 
   return Object.hasOwn(plainPermissions, permission)
 }
 
-/**
- * Whether the granted permissions include `permission` for the subject. The subject is a topic, a queue name or a
- * pattern. For a pattern, every name that it matches must be allowed. Without a subject, the permission must be granted
- * for at least one name.
- */
-export function includesPermission(rights: UserRights, permission: Permission, subject?: string): boolean {
+export function isFinePermission(permission: string): permission is FinePermission {
+  return (finePermissions as readonly string[]).includes(permission)
+}
+
+/** One way to be allowed: a pattern of one of the lists `grantedBy` matches, and none of the lists `deniedBy` does. */
+interface Grant {
+  readonly grantedBy: readonly PatternRight[]
+  readonly deniedBy: readonly PatternRight[]
+}
+
+function fineGrant(permission: FinePermission): Grant {
+  return { grantedBy: ['queues', permission], deniedBy: ['queues', permission] }
+}
+
+function ownGrant(permission: PatternRight): Grant {
+  return { grantedBy: [permission], deniedBy: [permission] }
+}
+
+/** What a call can do with a name, each with the ways to be allowed that. */
+const actions = {
+  publish: [ownGrant('publish')],
+  subscribe: [ownGrant('subscribe')],
+  respond: [ownGrant('respond')],
+  queues: [{ grantedBy: ['queues'], deniedBy: ['queues', ...finePermissions] }],
+  read: [fineGrant('read')],
+  write: [fineGrant('write')],
+  configure: [fineGrant('configure')],
+  /** Learn that the object exists, and its settings. */
+  see: finePermissions.map(fineGrant),
+  /** Delete or pause the object. `queues` has never allowed that. */
+  delete: [{ grantedBy: ['configure'], deniedBy: ['queues', 'configure'] }],
+  /** Publish to an exchange, or on the topic that has a stream's name. `queues` has never allowed that. */
+  publishTo: [ownGrant('publish'), { grantedBy: ['write'], deniedBy: ['publish', 'queues', 'write'] }],
+} as const satisfies Record<string, readonly Grant[]>
+
+type Action = keyof typeof actions
+
+/** What a check asks for: a permission or another action, possibly with the kind of object, as in `read stream`. */
+export type Need = PlainRight | Action | `${Action} ${ObjectKind}`
+
+interface Check {
+  readonly action: Action
+  readonly kind: ObjectKind | undefined
+  readonly grants: readonly Grant[]
+}
+
+const checks = new Map<Need, Check>(
+  (Object.keys(actions) as Action[]).flatMap((action) =>
+    [undefined, ...objectKinds].map((kind): [Need, Check] => [
+      kind === undefined ? action : `${action} ${kind}`,
+      { action, kind, grants: actions[action] },
+    ]),
+  ),
+)
+
+/** Whether the granted permissions include this permission for the whole cluster. */
+export function hasPlainPermission(rights: UserRights, permission: PlainRight): boolean {
   if (permission === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
-  if (isPlainPermission(permission)) return rights[permission] === true
-  const patterns = rights[permission] ?? []
-  return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
+  return rights[permission] === true
 }
 
 /**
- * Whether the user has the permission for the subject (see `includesPermission`), and no denied pattern matches any
- * name that the subject stands for.
+ * Whether the user's permissions allow what is needed for the subject. The subject is a name or a pattern. For a
+ * pattern, every name that it matches must be allowed. Without a subject, a grant for at least one name is enough.
  */
-export function isAllowed(user: Permissions | undefined, permission: Permission, subject?: string): boolean {
-  if (user === undefined || !includesPermission(user.rights, permission, subject)) return false
-  if (subject === undefined || !isPatternPermission(permission)) return true
-  return !user.denied?.[permission]?.some((pattern) => overlaps(pattern, subject))
+export function isAllowed(user: Permissions | undefined, need: Need, subject?: string): boolean {
+  if (user === undefined) return false
+  const check = checks.get(need)
+  if (check === undefined) return hasPlainPermission(user.rights, need as PlainRight)
+  const { rights, denied } = user
+  for (const { grantedBy, deniedBy } of check.grants) {
+    if (!grantedBy.some((list) => rights[list]?.some((pattern) => grants(pattern, check, subject)))) continue
+    if (!deniedBy.some((list) => denied?.[list]?.some((pattern) => denies(pattern, check, subject)))) return true
+  }
+  return false
+}
+
+/** A pattern of a user that decides a check, and the permission that lists it. */
+export interface DecidingPattern {
+  readonly permission: PatternRight
+  readonly pattern: string
+  readonly isDenied: boolean
+}
+
+/** Returns the pattern that makes `isAllowed` true, or else the denied pattern that prevents it, if there is one. */
+export function decidingPattern(user: Permissions, need: Need, subject: string): DecidingPattern | undefined {
+  const check = checks.get(need)!
+  const find = (lists: readonly PatternRight[], isDenied: boolean) =>
+    lists
+      .flatMap((permission) =>
+        ((isDenied ? user.denied : user.rights)?.[permission] ?? []).map((pattern) => ({
+          permission,
+          pattern,
+          isDenied,
+        })),
+      )
+      .find(({ pattern }) => (isDenied ? denies : grants)(pattern, check, subject))
+  const found = check.grants.flatMap(({ grantedBy, deniedBy }) => {
+    const granting = find(grantedBy, false)
+    return granting === undefined ? [] : (find(deniedBy, true) ?? granting)
+  })
+  return found.find(({ isDenied }) => !isDenied) ?? found[0]
+}
+
+/** Whether the user has the permission for at least one name that the pattern matches, as far as single patterns tell. */
+export function isAllowedForSome({ rights, denied }: Permissions, permission: PatternRight, pattern: string): boolean {
+  const { grantedBy, deniedBy } = actions[permission][0]
+  const any = (lists: readonly PatternRight[], of: DeniedPatterns | undefined, test: typeof includesPattern) =>
+    lists.some((list) => of?.[list]?.some((each) => test(each, pattern)))
+  return any(grantedBy, rights, sharesNames) && !any(deniedBy, denied, includesPattern)
+}
+
+function grants(pattern: string, check: Check, subject: string | undefined): boolean {
+  if (subject === undefined) return true
+  if (!hasKind(pattern)) return covers(pattern, subject)
+  const [kind, names] = splitKind(pattern)
+  // The cluster's own streams hold the data of other protocols, such as all values of Redis.
+  if (subject.startsWith('meshmq.')) return false
+  return (
+    (isOfKind(check, kind) || (kind === 'new-stream' && check.action === 'see' && check.kind === 'stream')) &&
+    covers(names, subject)
+  )
+}
+
+function denies(pattern: string, check: Check, subject: string | undefined): boolean {
+  if (subject === undefined) return false
+  if (!hasKind(pattern)) return overlaps(pattern, subject)
+  const [kind, names] = splitKind(pattern)
+  // A check without a kind, such as that of a Redis key, may be about a stream.
+  return (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined)) && overlaps(names, subject)
+}
+
+function isOfKind(check: Check, kind: ObjectKind | undefined): boolean {
+  return check.kind === kind || (check.kind === 'new-stream' && kind === 'stream')
 }
 
 /** The error text for a missing permission. */
-export function missingPermission(user: string, permission: Permission, subject?: string): string {
-  if (isPlainPermission(permission))
-    return `the user '${user}' lacks the right '${permission}', ${plainPermissions[permission]}`
-  const what = subject === undefined ? `any ${patternPermissions[permission]}` : `'${subject}'`
-  return `the user '${user}' lacks the right '${permission}' for ${what}`
+export function missingPermission(user: string, need: Need, subject?: string): string {
+  const action = checks.get(need)?.action
+  if (action === undefined)
+    return `the user '${user}' lacks the right '${need}', ${plainPermissions[need as PlainRight]}`
+  const names = { see: "'read', 'write' or 'configure'", delete: "'configure'", publishTo: "'write' or 'publish'" }
+  const [missing, noun] = isPatternPermission(action)
+    ? [`'${action}'`, patternPermissions[action]]
+    : [names[action], 'queue']
+  return `the user '${user}' lacks the right ${missing} for ${subject === undefined ? `any ${noun}` : `'${subject}'`}`
+}
+
+/** Returns the permission that was needed instead before machine version 6, and that the errors of those versions name. */
+export function coarsePermissionFor(need: Need): Permission {
+  const action = checks.get(need)?.action
+  if (action === undefined) return need as PlainRight
+  if (action === 'delete') return 'manage'
+  if (action === 'publishTo') return 'publish'
+  return action === 'see' || isFinePermission(action) ? 'queues' : action
+}
+
+/** Returns a text that is the same for equal permissions. A change of a user can be made conditional on it. */
+export function permissionsText({ rights, denied = {} }: Permissions): string {
+  const lists = Object.keys(patternPermissions) as PatternRight[]
+  return JSON.stringify(lists.map((list) => [rights[list] ?? [], denied[list] ?? []]))
 }
 
 /** The error text for a user who tries to read the messages of another session's exclusive queue. */
@@ -142,12 +299,15 @@ export function exclusiveMessagesText(queue: string): string {
   return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
 
-/** Returns why this value is invalid for the permission, or undefined if it is valid. */
-export function permissionProblem(permission: string, value: unknown): string | undefined {
+/**
+ * Returns why this value is invalid for the permission, or undefined if it is valid. `isFine` is false for the rules
+ * before machine version 6.
+ */
+export function permissionProblem(permission: string, value: unknown, isFine = true): string | undefined {
   if (isPlainPermission(permission))
     return typeof value === 'boolean' ? undefined : `the right '${permission}' is not true or false`
-  if (!isPatternPermission(permission)) {
-    return `there is no such right; there are ${[...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].join(', ')}`
+  if (!listNames(isFine).includes(permission)) {
+    return `there is no such right; there are ${[...listNames(isFine), ...Object.keys(plainPermissions)].join(', ')}`
   }
   if (!Array.isArray(value)) return `the right '${permission}' is not a list of patterns`
   if (value.length > limits.permissionPatternsMax) {
@@ -155,21 +315,89 @@ export function permissionProblem(permission: string, value: unknown): string | 
   }
   for (const pattern of value as readonly unknown[]) {
     if (typeof pattern !== 'string') return `a pattern of the right '${permission}' is not a string`
-    const problem = patternProblem(pattern)
+    const problem = isFine ? finePatternProblem(permission, pattern) : patternProblem(pattern)
     if (problem !== undefined) return problem
   }
   return undefined
 }
 
 /** Returns why `value` is not a valid list of denied patterns for this permission, or undefined if it is one. */
-export function deniedProblem(permission: string, value: unknown): string | undefined {
-  if (isPatternPermission(permission)) return permissionProblem(permission, value)
-  return `only these rights have patterns to deny: ${Object.keys(patternPermissions).join(', ')}`
+export function deniedProblem(permission: string, value: unknown, isFine = true): string | undefined {
+  if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine)
+  return `only these rights have patterns to deny: ${listNames(isFine).join(', ')}`
 }
 
-/** Whether there is a name that both patterns match. */
+function listNames(isFine: boolean): string[] {
+  return Object.keys(patternPermissions).filter((name) => isFine || !isFinePermission(name))
+}
+
+function finePatternProblem(permission: string, pattern: string): string | undefined {
+  const [kind, names] = splitKind(pattern)
+  if (kind !== undefined && !(kind === 'new-stream' ? permission === 'configure' : isFinePermission(permission))) {
+    return `the right '${permission}' cannot have a pattern that begins with '#${kind}:'`
+  }
+  return isPrefix(names) && patternProblem(names.slice(0, -1)) === undefined ? undefined : patternProblem(names)
+}
+
+/** Whether the permissions need machine version 6. */
+export function hasFinePatterns({
+  rights = {},
+  denied = {},
+}: { readonly [Part in keyof Permissions]?: UserRights | undefined }): boolean {
+  return [...Object.entries(rights), ...Object.entries(denied)].some(
+    ([permission, value]) => Array.isArray(value) && (isFinePermission(permission) || value.some(isPrefix)),
+  )
+}
+
+/** Whether a valid pattern is restricted to a kind of object. In any other pattern, `#` is a whole word. */
+function hasKind(pattern: string): boolean {
+  return pattern[0] === '#' && pattern.length > 1 && pattern[1] !== '.'
+}
+
+/** Splits a pattern into the kind of object to which it is restricted, if any, and the pattern of the names. */
+export function splitKind(pattern: string): readonly [kind: ObjectKind | undefined, names: string] {
+  const kind = objectKinds.find((each) => pattern.startsWith(`#${each}:`))
+  return [kind, kind === undefined ? pattern : pattern.slice(kind.length + 2)]
+}
+
+export function withKind(kind: ObjectKind, names: string): string {
+  return `#${kind}:${names}`
+}
+
+/** Whether the pattern or word ends in `*` within a word. */
+function isPrefix(pattern: string): boolean {
+  return pattern.length > 1 && pattern.endsWith('*') && !'.*#'.includes(pattern.at(-2)!)
+}
+
+/** Spells out that a prefix also matches the names that have further words. */
+function withTail(pattern: string): string {
+  return isPrefix(pattern) ? `${pattern}.#` : pattern
+}
+
+/** Whether one pattern of a permission matches all that another one does. Both may be prefixes, and have kinds. */
+export function includesPattern(wide: string, narrow: string): boolean {
+  const [[wideKind, wideNames], [kind, names]] = [splitKind(wide), splitKind(narrow)]
+  return (wideKind === undefined || wideKind === kind) && covers(wideNames, withTail(names))
+}
+
+/** Whether two patterns of a permission match a common object. Both may be prefixes, and have kinds. */
+export function sharesNames(first: string, second: string): boolean {
+  const [[firstKind, a], [secondKind, b]] = [splitKind(first), splitKind(second)]
+  if (firstKind !== undefined && secondKind !== undefined && firstKind !== secondKind) return false
+  return overlaps(a, withTail(b)) || overlaps(b, withTail(a))
+}
+
+/** Whether a word of a pattern is a prefix with which the other word begins. */
+function beginsWord(word: string | undefined, other: string): boolean {
+  return word !== undefined && isPrefix(word) && other.startsWith(word.slice(0, -1))
+}
+
+/**
+ * Whether there is a name that both patterns match. Only `first` may be a prefix: `second` can be a routing key, in which
+ * a `*` within a word is an ordinary character.
+ */
 export function overlaps(first: string, second: string): boolean {
-  const [a, b] = [first.split('.'), second.split('.')]
+  const [a, b] = [withTail(first).split('.'), second.split('.')]
   const width = b.length + 1
   // A search over pairs of word indexes, one in each pattern, that some common sequence of words can reach. Each pair
   // is encoded as one number. The loop also visits the pairs that it adds.
@@ -180,7 +408,8 @@ export function overlaps(first: string, second: string): boolean {
       // A `#` either matches no further word, or matches the next word of the other pattern.
       if (x !== undefined) reached.add(at + width)
       if (y !== undefined) reached.add(at + 1)
-    } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*')) reached.add(at + width + 1)
+    } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*' || beginsWord(x, y)))
+      reached.add(at + width + 1)
   }
   return reached.has(a.length * width + b.length)
 }
@@ -188,11 +417,14 @@ export function overlaps(first: string, second: string): boolean {
 /**
  * Whether the pattern matches everything that `subject` stands for. A subject without wildcards stands for itself, so
  * this is a plain match. Some subjects with `#` are covered in a way that is not detected, such as `#.*` by `*.#`. They
- * count as not covered.
+ * count as not covered. Only `pattern` may be a prefix.
  */
 export function covers(pattern: string, subject: string): boolean {
   if (pattern === subject || pattern === '#') return true
-  const words = pattern.split('.')
+  // Most patterns begin with literal text, which decides the usual cases without splitting anything.
+  if (pattern[0] !== '*' && pattern[0] !== '#' && pattern[0] !== subject[0]) return false
+  if ((pattern.endsWith('.#') || isPrefix(pattern)) && subject.startsWith(pattern.slice(0, -1))) return true
+  const words = withTail(pattern).split('.')
   // The word indexes in the pattern at which matching can continue after the subject's words so far. A `#` may match no
   // word, so it can be skipped.
   let reached = skipping(words, new Set([0]))
@@ -200,7 +432,8 @@ export function covers(pattern: string, subject: string): boolean {
     const next = new Set<number>()
     for (const at of reached) {
       if (words[at] === '#') next.add(at)
-      else if (words[at] === word || (words[at] === '*' && word !== '#')) next.add(at + 1)
+      else if (words[at] === word || (words[at] === '*' && word !== '#') || beginsWord(words[at], word))
+        next.add(at + 1)
     }
     reached = skipping(words, next)
   }

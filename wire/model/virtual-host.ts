@@ -5,7 +5,7 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
-import { covers, overlaps, type Permissions } from './permissions.ts'
+import { finePermissions, isAllowedForSome, type Permissions, splitKind } from './permissions.ts'
 
 /**
  * The machine version that introduced virtual hosts, consistent-hash exchanges, and higher limits on consumers,
@@ -130,25 +130,20 @@ export class Namespace {
   }
 }
 
-/** Whether the user has the permission `queues` or `publish` for at least one name in the virtual host. */
-export function mayUseHost({ rights, denied }: Permissions, prefix: string): boolean {
-  const names = allOf(prefix)
-  return (['queues', 'publish'] as const).some((permission) => {
-    return (
-      rights[permission]?.some((pattern) => overlaps(pattern, names)) &&
-      !denied?.[permission]?.some((pattern) => covers(pattern, names))
-    )
-  })
+/** Whether the user has `read`, `write`, `configure` or `publish` for at least one name in the virtual host. */
+export function mayUseHost(user: Permissions, prefix: string): boolean {
+  return ([...finePermissions, 'publish'] as const).some((each) => isAllowedForSome(user, each, allOf(prefix)))
 }
 
 /**
- * Whether the user has the permission `queues` for some names, and all of the user's patterns for `queues`, `publish`
- * and `subscribe` lie in virtual hosts other than `/`.
+ * Whether the user has permissions for some queues, and all of the user's patterns but those of `respond` lie in virtual
+ * hosts other than `/`.
  */
 export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): boolean {
-  const { queues = [], publish = [], subscribe = [] } = rights
-  const isInHost = (pattern: string) => prefixIn(pattern, prefixes) !== undefined
-  return queues.length > 0 && [queues, publish, subscribe].every((patterns) => patterns.every(isInHost))
+  const { publish = [], subscribe = [] } = rights
+  const ofQueues = (['queues', ...finePermissions] as const).flatMap((permission) => rights[permission] ?? [])
+  const isInHost = (pattern: string) => prefixIn(splitKind(pattern)[1], prefixes) !== undefined
+  return ofQueues.length > 0 && [ofQueues, publish, subscribe].every((patterns) => patterns.every(isInHost))
 }
 
 /** Whether the pattern stands for a whole virtual host. */

@@ -46,7 +46,10 @@ export interface OfConsumer extends OfGroup {
 /** The fields of each type of operation, besides `type` and the `name` of its key. */
 export interface OperationFields {
   /** GET, EXISTS, TYPE, TTL, LLEN, XLEN and the other commands that read one key. */
-  describe: object
+  describe: {
+    /** The reply tells only whether the key exists, and its type. That needs no permission to read. */
+    readonly isExistenceOnly?: boolean | undefined
+  }
   /** SET, and the write of commands such as INCR and HSET. `ttlMs` is the value's TTL, and `kept` means KEEPTTL. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
   /** EXPIRE and its variants. A `ttlMs` of 0 deletes the key, and a missing `ttlMs` means PERSIST. */

@@ -48,7 +48,7 @@ class AmqpHandler implements ProtocolHandler {
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
     const localReplies = new LocalReplies((name, address) => {
-      return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
+      return !access.hasUsers || access.may({ name, kind: 'user' }, 'write', address)
     })
     const services = {
       publicFacts,

@@ -79,7 +79,7 @@ export class KafkaConnection {
         throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
       }
       return host.logIn(socket, login, `kafka ${this.#clientId}`.slice(0, 200))
-    })
+    }, host.scramVerifiers)
     const frameLimits: FrameLimits = {
       bytesMax: () => (this.#login.client !== undefined || host.access.isOpen ? REQUEST_BYTES_MAX : LOGIN_BYTES_MAX),
       admits: (bytes) => this.#admits(bytes),
@@ -173,9 +173,11 @@ export class KafkaConnection {
 
   async #respond(frame: Buffer, admitNext: () => void): Promise<readonly Buffer[]> {
     if (this.#login.expectsBareToken) {
-      const { errorMessage } = await this.#login.authenticate(frame)
+      const { errorMessage, authBytes = Buffer.alloc(0) } = await this.#login.authenticate(frame)
       if (errorMessage) throw new ProtocolError(errorMessage)
-      return [Buffer.alloc(4)]
+      const length = Buffer.alloc(4)
+      length.writeInt32BE(authBytes.length)
+      return [length, authBytes]
     }
     const request = decodeRequest(frame)
     if ('body' in request) {

@@ -44,6 +44,7 @@ export const Code = {
   invalidProducerIdMapping: 49,
   invalidTransactionTimeout: 50,
   transactionalIdAuthorizationFailed: 53,
+  securityDisabled: 54,
   operationNotAttempted: 55,
   kafkaStorageError: 56,
   saslAuthenticationFailed: 58,

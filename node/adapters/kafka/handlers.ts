@@ -1,5 +1,6 @@
 /** The handlers of the requests that need a login. The connection answers the others (login.ts). */
 
+import { createAcls, deleteAcls, describeAcls } from './acls/administration.ts'
 import { apis } from './codec/specification.ts'
 import type { ApiName, Response } from './codec/types.ts'
 import { deleteGroups, describeGroups, listGroups } from './groups/administration.ts'
@@ -44,6 +45,9 @@ export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   AddOffsetsToTxn: addOffsetsToTxn,
   TxnOffsetCommit: txnOffsetCommit,
   EndTxn: endTxn,
+  DescribeAcls: describeAcls,
+  CreateAcls: createAcls,
+  DeleteAcls: deleteAcls,
 }
 
 /**

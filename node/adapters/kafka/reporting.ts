@@ -1,5 +1,7 @@
 /** Reports the adapter's own rejections to the metrics and the audit log. The node reports those of the cluster. */
+
 import type { ErrorCode } from '../../../wire/errors.ts'
+import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
 import type { ApiName } from './codec/types.ts'
 import { Code, KafkaError } from './errors.ts'
 import type { RequestContext } from './request-context.ts'
@@ -40,6 +42,12 @@ export function errorCodeOf({ code }: KafkaError): ErrorCode {
 export function auditRejection({ host, raw, api }: RequestContext, subject: string, code: ErrorCode): void {
   if (api === 'Produce') return
   host.auditOf(raw.session)?.rejected({ action: actions[api] ?? api, subject, isRoutine: !(api in actions) }, code)
+}
+
+/** Audits a missing permission, and returns the error that names it. */
+export function refusal(context: RequestContext, code: Code, need: Need, subject: string): KafkaError {
+  auditRejection(context, subject, 'Forbidden')
+  return new KafkaError(code, missingPermission(context.host.userOf(context.raw.session) ?? '', need, subject))
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The context that the handler of a request gets together with the request. */
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Permission } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { SessionView } from '../shared/session-view.ts'
 import type { BatchSender } from './batch-sender.ts'
@@ -37,7 +37,7 @@ export interface RequestContext extends Services {
   readonly signal: AbortSignal
   /** What the session may read from the replica. */
   readonly view: SessionView
-  may(permission: Permission, subject?: string): boolean
+  may(need: Need, subject?: string): boolean
   /**
    * Resolves when the replica has applied everything that was confirmed before the request. All calls of one request
    * share one ReadIndex. Call it before any answer that a lagging replica could get wrong in a way that the client

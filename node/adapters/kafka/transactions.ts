@@ -1,10 +1,12 @@
 /** InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn. */
+
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attempt, Code, type Translation } from './errors.ts'
 import { codeOf, permittedGroup, send } from './groups/commands.ts'
 import { commit, commitErrors, findAll } from './groups/offsets.ts'
 import type { Handler, RequestContext } from './request-context.ts'
+import { mayProduce } from './topics/names.ts'
 
 /**
  * Returns the Kafka error codes for a request about a transaction. A fenced producer gets PRODUCER_FENCED from the
@@ -43,6 +45,7 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   const isValidId = Boolean(name) && name!.length <= limits.nameBytesMax
   const translation = {
     ...translationFor(context, 4),
+    ...(name === null && { Forbidden: Code.clusterAuthorizationFailed }),
     ...(isValidId && { Validation: Code.invalidTransactionTimeout }),
   }
   return { producerEpoch: -1, ...(await attempt(init, translation)) }
@@ -54,13 +57,7 @@ export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request,
   const requested = request.v3AndBelowTopics.map((topic) => {
     return { name: topic.name, partitions: topic.partitions.map((partitionIndex) => ({ partitionIndex })) }
   })
-  const topics = (await findAll(context, requested)).map(({ name, partitions }) => ({
-    name,
-    partitions: partitions.map((each): typeof each => {
-      if (each.stream === undefined || context.may('publish', each.stream)) return each
-      return { partitionIndex: each.partitionIndex, errorCode: Code.topicAuthorizationFailed }
-    }),
-  }))
+  const topics = await findAll(context, requested, (stream) => mayProduce(context, stream))
   const found = topics.flatMap(({ partitions }) => partitions)
   const distinct = new Map(
     found.map(({ stream = '', partitionIndex: number }) => [`${number} ${stream}`, [stream, number] as const]),

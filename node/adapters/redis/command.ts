@@ -120,9 +120,10 @@ export interface Plan {
   registerReader(name: string): void
   /**
    * Predicts the key's content at the moment when the command runs. It adds a condition to the plan, so that the
-   * command is planned again if the prediction turns out wrong.
+   * command is planned again if the prediction turns out wrong. Only writes may call it. It rejects with NOPERM
+   * without the permission `write`, and without `read` if the content `isRevealed` by the reply.
    */
-  current(name: string): Promise<Current>
+  current(name: string, isRevealed?: boolean): Promise<Current>
   /**
    * Returns the elements that earlier commands of the transaction push to the list or remove from it. Call it before
    * reading the list from the replica. If an earlier transaction of the pipeline changes the list, this throws, and the

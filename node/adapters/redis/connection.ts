@@ -19,6 +19,7 @@ import { enqueue } from './commands/transactions.ts'
 import { error, errorOf, noLogin, wrongArity } from './errors.ts'
 import { Executor, UnknownOutcome } from './execution/executor.ts'
 import { ConnectionLogin } from './login.ts'
+import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
 import { RequestQueue } from './request-queue.ts'
 import { RedisSocket, type Stall } from './socket.ts'
@@ -266,7 +267,8 @@ export class RedisConnection implements Connection {
     try {
       const rejection = this.#rejectionOf(request)
       if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
-        this.send(enqueue(this.queued, request, rejection))
+        const isDenied = rejection === undefined && this.#denialOf(request) !== undefined
+        this.send(enqueue(this.queued, request, isDenied ? await this.#confirmDenial(request) : rejection))
       } else if (rejection !== undefined) this.send(rejection)
       else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))
@@ -282,6 +284,27 @@ export class RedisConnection implements Connection {
     }
     await this.#untilWritable()
     return 1
+  }
+
+  /** An invalid key is left for EXEC to report. */
+  #denialOf(request: Request): Denial | undefined {
+    try {
+      return denialOf(this, request)
+    } catch (thrown) {
+      if (thrown instanceof ErrorReply) return undefined
+      throw thrown
+    }
+  }
+
+  /** Checks a denied command again after catching up, since the replica may not know a new permission yet. */
+  async #confirmDenial(request: Request): Promise<ErrorReply | undefined> {
+    const { host } = this.services
+    await host.cluster.catchUp().catch(() => {})
+    const denial = this.#denialOf(request)
+    if (denial === undefined) return undefined
+    const line = { action: word(request.args[0]).toLowerCase(), subject: denial.subject, isRoutine: true }
+    host.auditOf(this.login.raw!.session)?.rejected(line, 'Forbidden')
+    return errorOf({ code: 'Forbidden', message: denial.message })
   }
 
   #rejectionOf({ command, args }: Request): ErrorReply | undefined {

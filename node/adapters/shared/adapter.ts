@@ -8,13 +8,14 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
-import type { Permission } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions.ts'
 import type { Access } from '../../auth/access.ts'
+import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { AdapterAudit } from '../../logging/audit.ts'
 import type { Broadcasts } from './broadcasts.ts'
-import type { Login } from './login.ts'
+import type { Login, ScramLogin } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { RedisServices } from './redis.ts'
 import type { PublicFacts, SessionView } from './session-view.ts'
@@ -88,7 +89,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may' | 'permissionsOf'>
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
-  readonly may: (session: number, permission: Permission, subject?: string) => boolean
+  readonly may: (session: number, need: Need, subject?: string) => boolean
   /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
@@ -116,7 +117,17 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    *
    * The socket's unsent bytes count against the buffer of that client, unless the adapter `limitsOutput` itself.
    */
-  readonly logIn: (socket: Socket, login: Login, name: string, options?: { limitsOutput: boolean }) => Promise<Client>
+  readonly logIn: (
+    socket: Socket,
+    login: Login | ScramLogin,
+    name: string,
+    options?: { limitsOutput: boolean },
+  ) => Promise<Client>
+  /**
+   * Resolves, once the node knows the cluster's users, with the lookup of the verifiers for SCRAM logins. Rejects with
+   * MeshError `NoQuorum`.
+   */
+  readonly scramVerifiers: (hash: ScramHash) => Promise<(user: string) => ScramVerifier>
   /**
    * The user and the secret of an access key, from the replica. Undefined: no user has the key. Throws MeshError
    * `Precondition` if the node's `accessKeySecret` is missing, or is not the one with which the key was generated.

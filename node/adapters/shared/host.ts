@@ -3,12 +3,13 @@ import type { Socket } from 'node:net'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Access } from '../../auth/access.ts'
+import type { ScramHash } from '../../auth/scram.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import type { AdapterHost, AdapterList } from './adapter.ts'
-import { credentialsOf, type Login } from './login.ts'
+import { credentialsOf, type Login, type ScramLogin } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { TcpServer } from './tcp-server.ts'
 
@@ -27,7 +28,7 @@ const LARGE_BODIES_SHARE = 0.5
  */
 const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
-type Logins = 'logIn' | 'connectAs' | 'accessKey' | 'rejectLogin'
+type Logins = 'logIn' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
 
 /** What the adapters need from their node. */
 export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | Logins> {
@@ -62,6 +63,10 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
   const logins = {
     logIn: logIn.bind(undefined, node),
     connectAs: connectAs.bind(undefined, node),
+    async scramVerifiers(hash: ScramHash) {
+      await untilReady(node)
+      return (user: string) => access.scramVerifier(user, hash)
+    },
     accessKey: access.accessKey.bind(access),
     rejectLogin: access.rejectAccessKey.bind(access),
   }
@@ -80,13 +85,17 @@ function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logI
 async function logIn(
   node: NodeContext,
   socket: Socket,
-  login: Login,
+  login: Login | ScramLogin,
   name: string,
   { limitsOutput = false } = {},
 ): Promise<Client> {
   const remote = limitsOutput ? unbuffered(socket.remoteAddress) : remoteOf(socket)
   // Wait before checking the login, because a node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
+  if ('verifier' in login) {
+    const verifiedUser = await node.access.authenticateScram(login.user, login.verifier, login.isRight, remote.address)
+    return node.connect({ name, ...CLIENT_SETTINGS }, Object.assign(remote, { verifiedUser }))
+  }
   return node.connect({ ...credentialsOf(node.access, login, remote.address), name, ...CLIENT_SETTINGS }, remote)
 }
 

@@ -8,14 +8,16 @@ import type { SessionView } from './session-view.ts'
 /**
  * Declares a queue that another protocol has created: these settings replace the defaults of that protocol. If they
  * contradict a setting that was chosen explicitly, nothing changes, and the caller reports the mismatch when it
- * compares the settings. Needs machine version 6.
+ * compares the settings. Without the permission `configure`, nothing changes either. Needs machine version 6.
  */
 export async function joinQueue(
   client: { command(command: ControlCommand): Promise<unknown> },
+  view: SessionView,
   protocol: string,
   queue: string,
   settings: FixedSettings & SettingChanges,
 ): Promise<void> {
+  if (!view.may('configure', queue)) return
   try {
     await client.command({ type: 'configureQueue', queue, settings, ifUnset: true, defaults: { protocol, names: [] } })
   } catch (error) {
@@ -33,7 +35,7 @@ export async function keepQueue(
   queue: string,
 ): Promise<boolean> {
   // A queue that has the setting `protocol` was declared explicitly before, so no command is needed to mark it.
-  if (view.queueInfo(queue)?.protocol !== undefined) return true
+  if (view.queueInfo(queue)?.protocol !== undefined || !view.may('configure', queue)) return true
   try {
     await client.command({ type: 'configureQueue', queue, settings: {}, ifProtocol: null })
     return true

@@ -1,5 +1,6 @@
 /** Maps the user name and password of any protocol to the credentials of an SDK client. */
 import type { Access, Credentials } from '../../auth/access.ts'
+import type { ScramVerifier } from '../../auth/scram.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 
 export interface Login {
@@ -8,6 +9,13 @@ export interface Login {
   readonly password: string
   /** Whether this is the login that the protocol's clients send when they have no credentials configured. */
   readonly isAnonymous: boolean
+}
+
+/** The outcome of a SCRAM exchange. A wrong proof is passed on too, so that it is throttled, counted and logged. */
+export interface ScramLogin {
+  readonly user: string
+  readonly verifier: ScramVerifier
+  readonly isRight: boolean
 }
 
 /**

@@ -6,6 +6,7 @@
 import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { Need as PermissionNeed } from '../../../wire/model/permissions.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats, QueueInfo } from '../../../wire/model/queue-stats.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
@@ -49,7 +50,7 @@ export interface PublicFacts {
   hashesHeader(name: string): boolean
 }
 
-export type ViewMember = Exclude<keyof SessionView, 'allows'>
+export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may'>
 
 /**
  * What one session may read. For a name without the permission, a lookup returns undefined, a list leaves the name out,
@@ -59,6 +60,8 @@ export type ViewMember = Exclude<keyof SessionView, 'allows'>
 export interface SessionView {
   /** Whether the session may call this method of the view for this name. Adapters ask to choose their error reply. */
   allows(member: ViewMember, name: string): boolean
+  /** Checks a permission of the session's user, like `AdapterHost.may`. */
+  may(need: PermissionNeed, name: string): boolean
 
   queueInfo(name: string): QueueInfo | undefined
   /** Returns a queue's statistics. This takes longer than `queueInfo`, since it counts the consumers. */
@@ -103,6 +106,8 @@ export interface SessionView {
         readonly acceptsStoredBatches: boolean
       }
     | undefined
+  /** Like `partition`, for a session that may read the stream. */
+  readablePartition(stream: string, number: number): ReturnType<SessionView['partition']>
   /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
   watchStream(stream: string, onChange: () => void): () => void
 

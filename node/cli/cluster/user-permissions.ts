@@ -2,12 +2,14 @@
 import type { UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import {
-  covers,
-  includesPermission,
+  finePermissions,
+  hasPlainPermission,
+  includesPattern,
+  isFinePermission,
   isPatternPermission,
-  overlaps,
+  isPlainPermission,
   type PatternRight,
-  type Permission,
+  sharesNames,
 } from '../../../wire/model/permissions.ts'
 
 export interface PermissionChanges {
@@ -28,11 +30,12 @@ interface Patterns {
  */
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (right, { allowed, denied }, patterns) => {
-    const left = denied.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
-    for (const each of left) {
-      const blocked = patterns.find((pattern) => overlaps(each, pattern))
+    const left = denied.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
+    // A denial of `queues` also blocks the permissions into which it is divided.
+    for (const each of [...left, ...(isFinePermission(right) ? (user.denied?.queues ?? []) : [])]) {
+      const blocked = patterns.find((pattern) => sharesNames(each, pattern))
       if (blocked === undefined) continue
-      const advice = `allow '${each}' first, then deny the patterns that '${user.user}' must not use`
+      const advice = `allow ${left.includes(each) ? '' : '--queues '}'${each}' first, then deny the patterns that '${user.user}' must not use`
       throw new MeshError('Precondition', `--${right} '${blocked}' falls under the denied pattern '${each}': ${advice}`)
     }
     return { allowed: [...new Set([...allowed, ...patterns])], denied: left }
@@ -47,17 +50,21 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
 export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {
-    const left = allowed.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
-    const isGiven = (by: readonly string[], pattern: string) => by.some((each) => overlaps(each, pattern))
-    for (const pattern of patterns.filter((each) => !isGiven(allowed, each))) {
+    const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
+    const isGiven = (by: readonly string[], pattern: string) => by.some((each) => sharesNames(each, pattern))
+    // `queues` grants `read`, `write` and `configure`, and a denial of `queues` denies them.
+    const related = isFinePermission(right) ? (['queues'] as const) : right === 'queues' ? finePermissions : []
+    const others = related.flatMap((each) => user.rights[each] ?? [])
+    for (const pattern of patterns.filter((each) => !isGiven([...allowed, ...others], each))) {
       notes.push(`'${user.user}' had no right '${right}' for '${pattern}'`)
     }
-    return { allowed: left, denied: [...new Set([...denied, ...patterns.filter((each) => isGiven(left, each))])] }
+    const exceptions = patterns.filter((each) => isGiven([...left, ...others], each))
+    return { allowed: left, denied: [...new Set([...denied, ...exceptions])] }
   })
-  for (const right of (Object.keys(requested) as Permission[]).filter((each) => !isPatternPermission(each))) {
-    if (includesPermission({ ...user.rights, ...changes.rights }, right)) {
+  for (const right of Object.keys(requested).filter(isPlainPermission)) {
+    if (hasPlainPermission({ ...user.rights, ...changes.rights }, right)) {
       notes.push(`'${user.user}' still has the right '${right}', since 'manage' and 'admin' include it: deny these too`)
-    } else if (!includesPermission(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
+    } else if (!hasPlainPermission(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
   }
   return { changes, notes }
 }

@@ -1,7 +1,8 @@
 /** `meshmq user`: lists, creates, changes and removes users. */
 
 import { randomBytes } from 'node:crypto'
-import { type Command, InvalidArgumentError } from 'commander'
+import process from 'node:process'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
@@ -18,6 +19,7 @@ import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readNewPassword } from '../io/password-prompt.ts'
 import { parseSize } from '../io/size.ts'
+import { canActions, canKinds, explain } from './user-can.ts'
 import { allow, deny } from './user-permissions.ts'
 
 const TOKEN_BYTES = 32
@@ -41,6 +43,7 @@ const quotaFlags = {
 
 interface SecretOptions {
   readonly newPasswordFile?: string
+  readonly scram?: boolean
   readonly newToken?: string
   readonly accessKey?: boolean
 }
@@ -55,7 +58,10 @@ const texts: Readonly<Record<PatternRight, string>> = {
   publish: 'publish, and send requests, on topics that match; repeatable',
   subscribe: 'bind queues to topics that match; repeatable',
   respond: 'respond to requests on topics that match; repeatable',
-  queues: 'declare, send to, consume and read queues whose names match; repeatable',
+  queues: 'read, write and configure together, but without deleting; repeatable',
+  read: 'consume and read queues, streams, groups and keys that match; repeatable',
+  write: 'send and append to queues, streams, exchanges and keys that match; repeatable',
+  configure: 'create, change, bind, purge and delete what matches; repeatable',
 }
 
 export function addUserCommands(program: Command): void {
@@ -87,6 +93,17 @@ export function addUserCommands(program: Command): void {
         changePermissions(userName, options, name === 'allow'),
     )
   }
+  const can = user.command('can').description('tell whether a user has a permission, and why; exits with 1 if not')
+  can
+    .argument('<name>', 'name of the user')
+    .addArgument(new Argument('<permission>', 'what the user wants to do').choices(canActions))
+    .argument('[subject]', 'name of the topic, queue, stream, group or key')
+    .addOption(
+      new Option('--kind <kind>', "also apply the patterns for this kind, which Kafka's ACLs create").choices(canKinds),
+    )
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq user can reports read shop.orders'))
+  addSessionOptions(can).action(explainPermission)
   const quota = user.command('quota').description("limit a user's share of queues, connections, stores and more")
   quota.argument('<name>', 'name of the user')
   quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
@@ -103,6 +120,7 @@ export function addUserCommands(program: Command): void {
 function addSecretOptions(command: Command): Command {
   return command
     .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; default: a prompt)')
+    .option('--scram', 'let Kafka clients use the new password with SCRAM')
     .option('--new-token <name>', 'generate a token with this name, and print it')
     .option('--access-key', 'generate an access key for SQS and SNS clients, and print it')
 }
@@ -158,8 +176,12 @@ async function listUsers(options: SessionOptions & { readonly json?: boolean }):
   const hasQuotas = users.some(({ quotas }) => quotas !== undefined)
   const hasKeys = users.some(({ accessKeys }) => accessKeys !== undefined)
   const rows = users.map((each) => {
-    const { user, hasPassword, tokens, accessKeys = [] } = each
-    const logins = [hasPassword ? 'yes' : 'no', tokens.join(' '), ...(hasKeys ? [accessKeys.join(' ')] : [])]
+    const { user, hasPassword, hasScram, tokens, accessKeys = [] } = each
+    const logins = [
+      hasScram ? 'yes, SCRAM' : hasPassword ? 'yes' : 'no',
+      tokens.join(' '),
+      ...(hasKeys ? [accessKeys.join(' ')] : []),
+    ]
     return [user, ...logins, describePermissions(each), ...(hasQuotas ? [describeQuotas(each)] : [])].map(
       (cell) => cell || '-',
     )
@@ -198,7 +220,7 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
   const { dropToken, dropAccessKey, password } = options
   const isRevoking = dropToken !== undefined || dropAccessKey !== undefined || !password
   const secrets: UserChanges =
-    isRevoking && !options.newToken && !options.newPasswordFile ? {} : await secretsOf(options)
+    isRevoking && !options.newToken && !options.newPasswordFile && !options.scram ? {} : await secretsOf(options)
   const changes: UserChanges = {
     ...secrets,
     ...(!password && { password: null }),
@@ -258,6 +280,21 @@ async function changePermissions(
   })
 }
 
+async function explainPermission(
+  name: string,
+  action: (typeof canActions)[number],
+  subject: string | undefined,
+  options: SessionOptions & { readonly kind?: (typeof canKinds)[number]; readonly json?: boolean },
+): Promise<void> {
+  const decision = await withClient(options, async (client) => {
+    const user = await userNamed(client, name)
+    const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
+    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined))
+  })
+  await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))
+  if (!decision.isAllowed) process.exitCode = 1
+}
+
 async function removeUser(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   if (!options.yes) await confirm(`Remove the user '${name}' and close all its connections?`)
   await withClient(options, (client) => {
@@ -276,12 +313,13 @@ async function userNamed(client: Client, name: string): Promise<UserInfo> {
 /** Reads the new password and generates the new token. With only a new token or access key, no password is prompted for. */
 async function secretsOf({
   newPasswordFile,
+  scram,
   newToken,
   accessKey,
-}: SecretOptions): Promise<Pick<UserChanges, 'password' | 'tokens'>> {
+}: SecretOptions): Promise<Pick<UserChanges, 'password' | 'scram' | 'tokens'>> {
   const tokens = newToken === undefined ? {} : { [newToken]: randomBytes(TOKEN_BYTES).toString('base64url') }
-  if ((newToken !== undefined || accessKey) && newPasswordFile === undefined) return { tokens }
-  return { password: await readNewPassword(newPasswordFile), tokens }
+  if ((newToken !== undefined || accessKey) && newPasswordFile === undefined && !scram) return { tokens }
+  return { password: await readNewPassword(newPasswordFile), ...(scram && { scram }), tokens }
 }
 
 function permissionsOf(options: PermissionOptions): UserRights {

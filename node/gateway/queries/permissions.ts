@@ -34,14 +34,14 @@ export class QueryPermissions {
         return
       // Computing a cron rule's next due times costs CPU time, so only a user who can set a schedule may ask for it.
       case 'nextRuns':
-        if (!session.may('queues') && !session.may('admin')) session.require('publish')
+        if (!session.may('write') && !session.may('admin')) session.require('publish')
         return
       // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
       // itself checks the permission for each of its commands (node/machine/dry-run.ts).
       case 'dryRun':
-        if (!session.may('queues')) session.require('manage')
+        if (!session.may('see')) session.require('manage')
         return
-      // These queries need the permission `observe`, or `queues` for any name. Their answers are then filtered by the
+      // These queries need the permission `observe`, or `read` for any name. Their answers are then filtered by the
       // user's permissions.
       case 'queues':
       case 'streams':
@@ -49,11 +49,11 @@ export class QueryPermissions {
       case 'queuePage':
       case 'exchanges':
       case 'find':
-        if (!session.may('queues')) session.require('observe')
+        if (!session.may('read')) session.require('observe')
         return
       // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers.
       case 'exchange':
-        if (!session.may('publish', name) && !this.seesExchange(name)) session.require('queues', name)
+        if (!session.may('publishTo', name) && !session.may('observe')) session.require('see', name)
         return
       case 'peek':
       case 'list':
@@ -79,16 +79,17 @@ export class QueryPermissions {
         else if (!this.seesQueue(name)) this.#refuseStats(name)
         return
       case 'stream':
-        if (!session.may('observe')) session.require('queues', name)
+        if (!session.may('observe')) session.require('read stream', name)
         return
       case 'readStream':
       case 'storeValue':
       case 'storeKeys':
-        return session.require('queues', name)
+        return session.require('read stream', name)
       case 'policies':
         if (!session.may('manage')) session.require('observe')
         return
       case 'hashPassword':
+      case 'scramVerifiers':
         // Any logged-in user may have a password hashed, since each user may change its own password.
         if (session.user.kind !== 'user') session.require('admin')
         return
@@ -106,7 +107,7 @@ export class QueryPermissions {
   /** Whether the user may read all messages of the queue. */
   reads(queue: string): boolean {
     const owner = this.#machine.queues.ownerOf(queue)
-    if (owner === undefined) return this.#session.may('queues', queue)
+    if (owner === undefined) return this.#session.may('read', queue)
     return owner === this.#session.attachment.session || this.#session.may('admin')
   }
 
@@ -115,13 +116,20 @@ export class QueryPermissions {
     return this.#session.may('observe') || this.reads(queue)
   }
 
+  seesStream(stream: string): boolean {
+    return this.#session.may('observe') || this.#session.may('read stream', stream)
+  }
+
   /** Whether the user may see the offsets that a consumer group has in a stream. */
   seesOffsets(group: string, stream: string): boolean {
-    return this.#session.may('observe') || [group, stream].every((name) => this.#session.may('queues', name))
+    return (
+      this.#session.may('observe') ||
+      (this.#session.may('read group', group) && this.#session.may('read stream', stream))
+    )
   }
 
   seesExchange(exchange: string): boolean {
-    return this.#session.may('observe') || this.#session.may('queues', exchange)
+    return this.#session.may('observe') || this.#session.may('read', exchange)
   }
 
   /** Whether the queue is exclusive to another session, and the user may not know of it. */
@@ -177,7 +185,7 @@ export class QueryPermissions {
   /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */
   #hasDeadLettersIn(queue: string): boolean {
     const machine = this.#machine
-    if (!this.#session.may('queues') || !machine.queues.keepsDeadLetters(queue)) return false
+    if (!this.#session.may('read') || !machine.queues.keepsDeadLetters(queue)) return false
     if (queue === DEAD_LETTERS || this.#redrivesIn(machine.queues.statsWithoutBindings(queue)!).length > 0) return true
     const origins = [
       ...machine.queues.deadLetters(queue).map((count) => count.queue),
@@ -191,7 +199,7 @@ export class QueryPermissions {
   }
 
   #refuseMessages(queue: string): never {
-    this.#session.require('queues', queue)
+    this.#session.require('read', queue)
     throw new MeshError('Forbidden', exclusiveMessagesText(queue))
   }
 
@@ -200,7 +208,7 @@ export class QueryPermissions {
    * so AMQP clients get RESOURCE_LOCKED if the queue is exclusive to another session.
    */
   #refuseStats(queue: string): never {
-    this.#session.require('queues', queue)
+    this.#session.require('read', queue)
     throw new MeshError('Precondition', `the queue '${queue}' is exclusive to another session`)
   }
 }

@@ -403,7 +403,7 @@ export class Queries implements QueryHandler {
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
       case 'streams':
-        return machine.streams.allInfo().filter(({ stream }) => permissions.seesQueue(stream))
+        return machine.streams.allInfo().filter(({ stream }) => permissions.seesStream(stream))
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, permissions, query), query)
       case 'schedules':

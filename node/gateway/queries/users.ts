@@ -24,6 +24,8 @@ export function userQuery(
       return async () => ({ users: infosOf(machine), isOpen: access.isOpen })
     case 'hashPassword':
       return async () => access.hashPassword(checked('password', secret, 1), address)
+    case 'scramVerifiers':
+      return async () => access.deriveVerifiers(checked('password', secret, 1), address)
     case 'digestToken':
       return async () => access.digestToken(checked('token', secret.trim(), TOKEN_CHARS_MIN))
     case 'generateAccessKey':
@@ -34,9 +36,10 @@ export function userQuery(
 }
 
 function infosOf(machine: Machine): UserInfo[] {
-  return machine.users.all().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => ({
+  return machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => ({
     user: name,
     hasPassword: password !== '',
+    ...(scram !== '' && { hasScram: true }),
     tokens: [...tokens.keys()],
     ...(accessKeys.size > 0 && { accessKeys: [...accessKeys] }),
     rights,

@@ -26,13 +26,15 @@ export const userSections = {
     columns: {
       name: text,
       password: text,
+      scram: since(6, text, ''),
       ...allOf(PLAIN_PERMISSIONS, flag),
       ...allOf(QUOTAS, since(5, optional(real, NEVER), undefined)),
     },
     rows: ({ state }) =>
-      map(state.users, ({ name, password, rights, quotas }) => ({
+      map(state.users, ({ name, password, scram, rights, quotas }) => ({
         name,
         password,
+        scram,
         ...recordOf(PLAIN_PERMISSIONS, (right) => rights[right] === true),
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
@@ -40,6 +42,7 @@ export const userSections = {
       ensure(state.users.get(row.name) === undefined, `the user '${row.name}' is there twice`)
       const user = state.users.add(row.name)
       user.password = row.password
+      user.scram = row.scram
       user.quotas = recordOf(
         QUOTAS.filter((quota) => row[quota] !== undefined),
         (quota) => row[quota]!,

@@ -94,7 +94,7 @@ export function chosenSettings(queue: Queue): StoredQueueSettings {
 
 /**
  * Unsets the queue's settings that are only defaults of its creator's protocol, if a client of another `protocol` now
- * uses it. The caller must have the permission `queues` for the queue.
+ * uses it. The caller must have the permission `configure` for the queue.
  */
 export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol: string): void {
   if (!isSecondProtocol(queue, protocol)) return
@@ -150,11 +150,12 @@ function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof R
 
 /**
  * Removes the stream's default retention limits, for a second protocol whose streams keep their messages by default.
- * The caller must have the permission `queues`.
+ * Without the permission `configure`, nothing changes.
  */
-export function liftDefaultRetention(state: State, stream: Stream, protocol: string): void {
+export function liftDefaultRetention(state: State, session: Session, stream: Stream, protocol: string): void {
   if (!isSecondProtocol(stream, protocol)) return
   if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
+  if (deny(state, session, 'configure', stream.name) !== undefined) return
   mergeRetention(state, stream, FOREVER, RETENTION_LIMITS, false)
   state.walked += applyRetention(state, stream)
 }
@@ -186,9 +187,10 @@ export function mergeOnWrite(context: ApplyContext, session: Session, destinatio
   if (protocol === '' || !(route.queues.some(isShared) || route.streams?.some(isShared))) return
   const exchange = destinedExchange(destination)?.exchange
   if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
-  const mayChange = ({ name }: Queue | Stream) => context.commandWork > 0 && !deny(state, session, 'queues', name)
+  const mayChange = ({ name }: Queue) => context.commandWork > 0 && !deny(state, session, 'configure', name)
   for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
   // The SDK has no default retention, so there is nothing to merge for streams.
   if (protocol === Protocol.sdk) return
-  for (const stream of route.streams ?? []) if (mayChange(stream)) liftDefaultRetention(state, stream, protocol)
+  for (const stream of route.streams ?? [])
+    if (context.commandWork > 0) liftDefaultRetention(state, session, stream, protocol)
 }

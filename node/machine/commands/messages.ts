@@ -1,6 +1,8 @@
 /** Commands on single messages: remove, promote and redrive. */
+
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import type { Need } from '../../../wire/model/permissions.ts'
 import type { MessageHandle, RememberedId } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { releaseDedupId } from '../delivery/dedup.ts'
@@ -25,7 +27,7 @@ export const removeMessages = onQueue((context, queue, session, { messages, rele
   const unread = user === '' ? removeFromStream(context.state, queue, messages) : 0
   if (typeof unread !== 'number') return unread
   let count = unread
-  const rejection = forEachNamed(context.state, queue, messages, user, (each) => {
+  const rejection = forEachNamed(context.state, queue, messages, user, 'configure', (each) => {
     removeMessage(context, queue, each)
     count++
   })
@@ -40,6 +42,7 @@ export const promoteMessages = onQueue((context, queue, session, { messages }) =
     queue,
     messages,
     restrictedUser(context.state, session, queue),
+    'configure',
     (each) => {
       if (promoteMessage(context, queue, each)) count++
     },
@@ -57,7 +60,7 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   if (to?.group !== undefined) return onlyFromStream(to.name)
   const user = session.user === '' ? '' : redriveUser(state, session, { queue: queue.name, to: name })
   const result = { count: 0, full: 0, orphaned: 0 }
-  const rejection = forEachNamed(state, queue, messages, user, (each) => {
+  const rejection = forEachNamed(state, queue, messages, user, to === undefined ? 'write' : 'read', (each) => {
     const { metadata } = each.range
     if (each.is !== 'ready' || !metadata?.isDead || queue.backlog.expiresMsOf(metadata) <= state.timeMs) return
     const origin = metadata.deaths[0]!.queue
@@ -87,23 +90,25 @@ function removeFromStream(state: State, { group }: Queue, handles: Value): numbe
  * if it may name any message.
  */
 function restrictedUser(state: State, session: Session, queue: Queue): string {
-  return denyQueue(state, session, queue.name) === undefined ? '' : session.user
+  return denyQueue(state, session, 'configure', queue.name) === undefined ? '' : session.user
 }
 
 /**
  * Calls `visit` for each message of the queue that one of the client's handles locates. Rejects the command before any
- * visit if a handle is invalid, or if `user` is set and a message is not a dead letter from that user's queues.
+ * visit if a handle is invalid, or if `user` is set and a message is not a dead letter from a queue for which that
+ * user has `need`.
  */
 function forEachNamed(
   state: State,
   queue: Queue,
   handles: Value,
   user: string,
+  need: Need,
   visit: (message: Located) => void,
 ): Rejection | undefined {
   if (!areHandles(handles)) return invalid(`messages is not a list of 1 to ${limits.namedMessagesMax} handles`)
   state.walked += SINGLE_MESSAGE_WORK * handles.length
-  if (user !== '' && handles.some((handle) => isBarred(state, user, locate(queue, handle)))) {
+  if (user !== '' && handles.some((handle) => isBarred(state, user, need, locate(queue, handle)))) {
     return { code: 'Forbidden', message: `a message is not a dead letter of a queue of the user '${user}'` }
   }
   for (const handle of handles) {
@@ -113,10 +118,10 @@ function forEachNamed(
   return undefined
 }
 
-function isBarred(state: State, user: string, message: Located | undefined): boolean {
+function isBarred(state: State, user: string, need: Need, message: Located | undefined): boolean {
   if (message === undefined) return false
   const record = message.range.metadata?.isDead ? message.range.metadata.deaths[0] : undefined
-  return record === undefined || !mayHaveDeadLettersOf(state, user, record.queue, record.owner)
+  return record === undefined || !mayHaveDeadLettersOf(state, user, record.queue, record.owner, need)
 }
 
 function areHandles(value: Value): value is readonly (Value & MessageHandle)[] {

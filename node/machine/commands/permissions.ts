@@ -6,7 +6,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, queueNameProblem, streamNameProblem } from '../../../wire/model/names.ts'
-import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
+import { exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
@@ -21,57 +21,69 @@ import {
   isSubscription,
   mayHaveDeadLettersOf,
 } from '../routing/authorize.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
 import { denyPolicyChange } from './policies.ts'
+import { changesNothing, onlyCompares } from './redeclarations.ts'
+import type { Command, CommandResult } from './result.ts'
 import { sourceNames } from './settings.ts'
 
-type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
+type Check = (state: State, session: Session, fields: Fields) => Rejection | undefined
 
-const nothing: Need = () => undefined
-const useQueue: Need = (state, session, { queue }) => useOf(state, session, queue)
+const nothing: Check = () => undefined
 
-const useStream: Need = (state, session, { stream }) => {
-  const isName = typeof stream === 'string' && streamNameProblem(stream) === undefined
-  return isName ? deny(state, session, 'queues', stream) : undefined
+function onQueue(need: Need): Check {
+  return (state, session, { queue }) => denyOnQueue(state, session, need, queue)
 }
 
-const manageOrUseStream: Need = (state, session, fields) =>
-  deny(state, session, 'manage') && useStream(state, session, fields)
+function onStream(need: Need): Check {
+  return (state, session, { stream }) => {
+    const isName = typeof stream === 'string' && streamNameProblem(stream) === undefined
+    return isName ? deny(state, session, need, stream) : undefined
+  }
+}
 
-const useExchange: Need = (state, session, { exchange }) => denyExchange(state, session, exchange)
+const [readQueue, writeQueue, configureQueue] = [onQueue('read'), onQueue('write'), onQueue('configure')]
+const [readStream, writeStream] = [onStream('read stream'), onStream('write stream')]
+const [createStream, configureStream] = [onStream('configure new-stream'), onStream('configure stream')]
+
+const manageOrConfigureStream: Check = (state, session, fields) =>
+  deny(state, session, 'manage') && configureStream(state, session, fields)
+
+const configureExchange: Check = (state, session, { exchange }) => denyExchange(state, session, 'configure', exchange)
 
 /**
- * Requires the permission `manage`, except for the session's exclusive queues and for the name of a subscription's
- * queue that no longer exists. A subscription that ends deletes its queue, which may already have been deleted with its
- * consumer.
+ * Requires `manage`, or `configure` for the queue, except for the session's exclusive queues and for the name of a
+ * subscription's queue that no longer exists. A subscription that ends deletes its queue, which may already have been
+ * deleted with its consumer.
  */
-const manageQueue: Need = (state, session, { queue }) => {
+const manageQueue: Check = (state, session, { queue }) => {
   const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
-  return isFree ? undefined : deny(state, session, 'manage')
+  return isFree ? undefined : denyDeletion(state, session, 'delete', queue)
 }
 
-const needs: Readonly<Record<ControlCommand['type'], Need>> = {
+const needs: Readonly<Record<ControlCommand['type'], Check>> = {
   declareQueue: (state, session, fields) => {
     const { queue, exclusive } = fields
     const isForItself = exclusive === true && typeof queue === 'string' && isSubscription(state, queue)
-    return isForItself ? undefined : useQueue(state, session, fields)
+    return isForItself ? undefined : configureQueue(state, session, fields)
   },
   configureQueue: (state, session, fields) =>
-    useQueue(state, session, fields) ?? denyDeadLetterTarget(state, session, fields),
+    configureQueue(state, session, fields) ?? denyDeadLetters(state, session, fields),
   overrideSettings: (state, session, fields) =>
     deny(state, session, 'manage') ??
     denyDeadLetterTarget(state, session, fields) ??
     denyOrigins(state, session, fields),
   deleteQueue: (state, session, fields) =>
     (sourceNames(state, fields.sources) ?? []).reduce(
-      (rejection, name) => rejection ?? useOf(state, session, name),
+      (rejection, name) => rejection ?? denyOnQueue(state, session, 'configure', name),
       manageQueue(state, session, fields),
     ),
-  countQueue: useQueue,
+  countQueue: onQueue('see'),
   purgeQueue: (state, session, fields) => {
     const rejection = manageQueue(state, session, fields)
-    return rejection !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : rejection
+    return rejection !== undefined && state.rules.hasSelfService ? configureQueue(state, session, fields) : rejection
   },
   pauseQueue: manageQueue,
   resumeQueue: manageQueue,
@@ -79,48 +91,68 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const rejection = denyFullRedrive(state, session, fields)
     return rejection !== undefined && state.rules.hasSelfService ? denyOwnRedrive(state, session, fields) : rejection
   },
-  move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
+  move: (state, session, fields) =>
+    readQueue(state, session, fields) ?? denyOnQueue(state, session, 'write', fields.to),
   endRedrive: (state, session, fields) => {
     const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
-    return isItsOwn ? undefined : useQueue(state, session, fields)
+    // A redrive or move without a restriction records no user. Whoever may have started it may end it.
+    return isItsOwn ? undefined : readQueue(state, session, fields) && configureQueue(state, session, fields)
   },
   // A user without the permission for a dead-letter queue may still handle the dead letters that came from the user's
   // own queues. The handlers in messages.ts check the origin of each message.
-  removeMessages: denyOwnDeadLetters,
-  promoteMessages: denyOwnDeadLetters,
+  removeMessages: (state, session, fields) => denyOwnDeadLetters(state, session, 'configure', fields),
+  promoteMessages: (state, session, fields) => denyOwnDeadLetters(state, session, 'configure', fields),
   redriveMessages: (state, session, fields) =>
-    denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, fields.to),
+    denyOwnDeadLetters(state, session, 'read', fields) ?? denyOnQueue(state, session, 'write', fields.to),
   // The permissions for these commands depend on the schedule's owner, and are checked in schedules.ts.
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,
   // streams/bindings.ts checks the permission to subscribe to each pattern.
-  declareStream: useStream,
-  bindStream: useStream,
-  unbindStream: useStream,
-  addStreamReader: useStream,
+  declareStream: (state, session, fields) => {
+    const { stream, bind } = fields
+    const isKnown = typeof stream === 'string' && state.streams.has(stream)
+    // Kafka binds each topic to its own name. That forwards no messages of other topics, so it needs no `write`.
+    const forwards = Array.isArray(bind) && bind.some((pattern) => pattern !== stream)
+    const rejection = (isKnown ? configureStream : createStream)(state, session, fields)
+    return rejection ?? (forwards ? writeStream(state, session, fields) : undefined)
+  },
+  bindStream: (state, session, fields) =>
+    configureStream(state, session, fields) ?? writeStream(state, session, fields),
+  unbindStream: configureStream,
+  addStreamReader: readStream,
   removeStreamReader: nothing,
-  setRetention: manageOrUseStream,
-  configureStream: manageOrUseStream,
-  growStream: manageOrUseStream,
-  trimStream: manageOrUseStream,
+  setRetention: manageOrConfigureStream,
+  configureStream: manageOrConfigureStream,
+  growStream: manageOrConfigureStream,
+  trimStream: manageOrConfigureStream,
   // A Kafka producer belongs to its user. kafka/commands/producers.ts checks that, and the permissions for streams and
   // groups.
-  initProducer: nothing,
+  initProducer: (state, session) =>
+    state.rules.checksAllProducers ? deny(state, session, 'manage') && deny(state, session, 'write') : undefined,
   addToTransaction: nothing,
   commitInTransaction: nothing,
   endTransaction: nothing,
-  deleteStream: (state, session) => deny(state, session, 'manage'),
-  declareGroup: (state, session, fields) =>
-    useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
+  deleteStream: (state, session, { stream }) => denyDeletion(state, session, 'delete stream', stream),
+  // Reading includes the use of groups. So a reader may create a group, and change one that it has created.
+  declareGroup: (state, session, fields) => {
+    const known = typeof fields.queue === 'string' ? state.queues.get(fields.queue) : undefined
+    const isItsOwn = known === undefined || (known.group !== undefined && known.creator === session.user)
+    return (
+      readStream(state, session, fields) ??
+      readQueue(state, session, fields) ??
+      (isItsOwn ? undefined : configureQueue(state, session, fields)) ??
+      denyDeadLetters(state, session, fields)
+    )
+  },
   // A seek can read any part of the stream, so it needs the permission for the stream as well as for the group.
   seekGroup: (state, session, fields) => {
     const stream = typeof fields.queue === 'string' ? state.queues.get(fields.queue)?.group?.stream.name : undefined
-    return useQueue(state, session, fields) ?? useStream(state, session, { stream })
+    return readQueue(state, session, fields) ?? readStream(state, session, { stream })
   },
   bind: (state, session, fields) =>
-    useQueue(state, session, fields) ?? denyPattern(state, session, 'subscribe', fields),
-  unbind: useQueue,
+    denyBoundQueue(state, session, fields) ?? denyPattern(state, session, 'subscribe', fields),
+  unbind: configureQueue,
   // The rules in kafka/ check the permission for the group, and for the stream of each offset.
   joinConsumerGroup: nothing,
   syncConsumerGroup: nothing,
@@ -129,25 +161,27 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   deleteOffsets: nothing,
   deleteConsumerGroup: nothing,
   declareExchange: (state, session, fields) =>
-    useExchange(state, session, fields) ?? denyTarget(state, session, fields.alternate, '#'),
-  configureExchange: useExchange,
-  deleteExchange: useExchange,
+    configureExchange(state, session, fields) ??
+    (fields.alternate === undefined ? undefined : denyExchange(state, session, 'read', fields.exchange)) ??
+    denyTarget(state, session, fields.alternate, '#'),
+  configureExchange,
+  deleteExchange: configureExchange,
   bindExchange: denyBinding,
   // Like `unbind`, removing a queue's binding needs only the permission for that queue. So a user can remove a binding
   // from an exchange that the user may no longer read.
   unbindExchange: (state, session, fields) =>
     state.rules.hasSelfService && fields.queue !== undefined
-      ? useQueue(state, session, fields)
+      ? configureQueue(state, session, fields)
       : denyBinding(state, session, fields),
   addVirtualHost: (state, session) => deny(state, session, 'admin'),
   removeVirtualHost: (state, session) => deny(state, session, 'admin'),
   // A policy that forwards messages needs further permissions, which policies.ts checks.
   setPolicy: denyPolicyChange,
   removePolicy: denyPolicyChange,
-  consume: useQueue,
-  receive: useQueue,
-  take: useQueue,
-  settleDetached: useQueue,
+  consume: readQueue,
+  receive: readQueue,
+  take: readQueue,
+  settleDetached: readQueue,
   reportPositions: nothing,
   cancel: nothing,
   limitChannel: nothing,
@@ -160,10 +194,32 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   removeUser: (state, session) => deny(state, session, 'admin'),
 }
 
-/** Returns a rejection if the session is denied a permission that the command needs. */
-export function denyCommand(state: State, session: Session, fields: Fields): Rejection | undefined {
-  if (session.user === '') return undefined
-  return needs[fields.type as ControlCommand['type']](state, session, fields)
+/**
+ * Applies a command if the session has the permissions for it. Clients declare their objects at each start, so a
+ * declaration that changes nothing succeeds for every user who may see the object.
+ */
+export function applyIfAllowed(apply: Command, context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const type = fields.type as ControlCommand['type']
+  const rejection = session.user === '' ? undefined : needs[type](state, session, fields)
+  if (rejection === undefined) return apply(context, session, fields)
+  if (!state.rules.hasFinePermissions || !seesDeclared(state, session, fields)) return rejection
+  if (onlyCompares(state, fields)) return apply(context, session, fields)
+  return changesNothing(state, fields) ? undefined : rejection
+}
+
+/** Whether the session may see the object that the command declares, or that it binds. */
+function seesDeclared(state: State, session: Session, { type, queue, stream, exchange, toExchange }: Fields): boolean {
+  const isStream = type === 'declareStream' || type === 'bindStream'
+  const name = isStream
+    ? stream
+    : type === 'declareExchange'
+      ? exchange
+      : type === 'bindExchange'
+        ? (queue ?? toExchange)
+        : queue
+  if (typeof name !== 'string' || queueNameProblem(name) !== undefined) return false
+  return deny(state, session, isStream ? 'see stream' : 'see', name) === undefined
 }
 
 /** Whether the queue is the dead-letter queue of other queues. */
@@ -183,28 +239,30 @@ export function redriveUser(state: State, session: Session, fields: Fields): str
 /** Returns a rejection if the session may not redrive dead letters regardless of the queues that they came from. */
 function denyFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
-  const rejection = useQueue(state, session, fields)
+  const rejection = readQueue(state, session, fields)
   if (rejection !== undefined) return rejection
   // Without `to` and `origin`, the dead letters go back to whatever queues they came from, so `manage` is required.
-  return to === undefined && origin === undefined ? deny(state, session, 'manage') : useOf(state, session, to ?? origin)
+  return to === undefined && origin === undefined
+    ? deny(state, session, 'manage')
+    : denyOnQueue(state, session, 'write', to ?? origin)
 }
 
 /** Returns a rejection if the session may not even redrive the dead letters that came from its user's queues. */
 function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
-  const rejection = denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, to)
+  const rejection = denyOwnDeadLetters(state, session, 'read', fields) ?? denyOnQueue(state, session, 'write', to)
   if (rejection !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return rejection
-  if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
-  return deny(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+  const need = to === undefined ? 'write' : 'read'
+  if (mayHaveDeadLettersOf(state, session.user, origin, undefined, need)) return undefined
+  return deny(state, session, 'read', origin) ?? deny(state, session, need, origin) ?? exclusiveMessages(origin)
 }
 
 /**
  * Returns a rejection if the session may not access the dead letters in this queue that came from its user's queues.
  */
-function denyOwnDeadLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
-  const { queue } = fields
-  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !deny(state, session, 'queues')
-  return isOpen ? undefined : useQueue(state, session, fields)
+function denyOwnDeadLetters(state: State, session: Session, need: Need, { queue }: Fields): Rejection | undefined {
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !deny(state, session, need)
+  return isOpen ? undefined : denyOnQueue(state, session, need, queue)
 }
 
 function exclusiveMessages(queue: string): Rejection {
@@ -230,21 +288,33 @@ function denyOrigins(state: State, session: Session, { queues: pattern, settings
   if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
   // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. That exposes nothing if
   // the operator may not read that queue.
-  if (to === false && deny(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
-  const rejection = deny(state, session, 'queues', pattern)
+  if (to === false && deny(state, session, 'read', DEAD_LETTERS) !== undefined) return undefined
+  const rejection = deny(state, session, 'read', pattern)
   if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
-function useOf(state: State, session: Session, queue: Value): Rejection | undefined {
+function denyOnQueue(state: State, session: Session, need: Need, queue: Value): Rejection | undefined {
   if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
-  return denyQueue(state, session, queue)
+  return denyQueue(state, session, need, queue)
 }
 
-/** The names of exchanges need the same permission as those of queues. */
-function denyExchange(state: State, session: Session, name: Value): Rejection | undefined {
+/** Returns a rejection unless the session has `manage`, or may delete the queue or stream of this name. */
+function denyDeletion(state: State, session: Session, need: Need, name: Value): Rejection | undefined {
+  const rejection = deny(state, session, 'manage')
+  const isName = typeof name === 'string' && queueNameProblem(name) === undefined
+  return rejection !== undefined && isName ? deny(state, session, need, name) : rejection
+}
+
+/** A binding changes its queue, and writes messages to it. */
+function denyBoundQueue(state: State, session: Session, fields: Fields): Rejection | undefined {
+  return configureQueue(state, session, fields) ?? writeQueue(state, session, fields)
+}
+
+/** The names of exchanges need the same permissions as those of queues. */
+function denyExchange(state: State, session: Session, need: Need, name: Value): Rejection | undefined {
   if (typeof name !== 'string' || exchangeNameProblem(name) !== undefined) return undefined
-  return deny(state, session, 'queues', name)
+  return deny(state, session, need, name)
 }
 
 /**
@@ -252,7 +322,7 @@ function denyExchange(state: State, session: Session, name: Value): Rejection | 
  * subscribe, and binding to it needs the permission to publish.
  */
 function denyBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
-  const { exchange, toExchange, queue, key } = fields
+  const { exchange, toExchange, key } = fields
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
   if (typeof key !== 'string') return undefined
   const from = denySource(state, session, exchange, key)
@@ -260,14 +330,18 @@ function denyBinding(state: State, session: Session, fields: Fields): Rejection 
   const pattern = patternProblem(key) === undefined ? key : '#'
   const kind = state.exchanges.get(exchange)?.kind
   const passed = kind === 'topic' || kind === 'direct' ? pattern : '#'
-  return useOf(state, session, queue) ?? denyTarget(state, session, toExchange, passed)
+  return (
+    denyBoundQueue(state, session, fields) ??
+    (toExchange === TOPICS_EXCHANGE ? undefined : denyExchange(state, session, 'configure', toExchange)) ??
+    denyTarget(state, session, toExchange, passed)
+  )
 }
 
 /** Returns a rejection if the session may not route messages with keys that match the pattern to this exchange. */
 function denyTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
   return exchange === TOPICS_EXCHANGE
     ? deny(state, session, 'publish', pattern)
-    : denyExchange(state, session, exchange)
+    : denyExchange(state, session, 'write', exchange)
 }
 
 function denyPattern(
@@ -280,26 +354,36 @@ function denyPattern(
   return deny(state, session, permission, pattern)
 }
 
+/** Returns a rejection if the settings forward dead letters, and the session may not read the queue or write there. */
+function denyDeadLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const to = isFields(fields.settings) ? fields.settings.deadLetter : undefined
+  const forwards = typeof to === 'string' || (isFields(to) && !('drop' in to))
+  return forwards ? (readQueue(state, session, fields) ?? denyDeadLetterTarget(state, session, fields)) : undefined
+}
+
 /** Returns a rejection if the session is denied a permission for the dead-letter destination in the settings. */
 function denyDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
-  if (!isFields(to)) return useOf(state, session, to)
+  if (!isFields(to)) return denyOnQueue(state, session, 'write', to)
   const { exchange, topic, key = '#' } = to
   if (typeof topic === 'string') return deny(state, session, 'publish', topic)
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
-  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'queues')
+  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write')
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
-  if (exchange === '') return key === '#' ? deny(state, session, 'queues', '#') : useOf(state, session, key)
+  if (exchange === '')
+    return key === '#' ? deny(state, session, 'write', '#') : denyOnQueue(state, session, 'write', key)
   if (typeof exchange !== 'string') return undefined
   const host = state.exchanges.hostOfDefault(exchange)
   if (host !== undefined) {
     return key === '#'
-      ? deny(state, session, 'queues', allOf(host.prefix!))
-      : useOf(state, session, host.fullName(String(key)))
+      ? deny(state, session, 'write', allOf(host.prefix!))
+      : denyOnQueue(state, session, 'write', host.fullName(String(key)))
   }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
-  return deny(state, session, 'publish', isTopic ? key : exchange)
+  return isTopic
+    ? deny(state, session, 'publish', key)
+    : deny(state, session, exchange === TOPICS_EXCHANGE ? 'publish' : 'publishTo', exchange)
 }

@@ -95,7 +95,11 @@ export function denyPolicyChange(state: State, session: Session, { operator }: F
  */
 function denyForwarding(state: State, session: Session, { prefix }: Namespace): Rejection | undefined {
   const names = prefix === undefined ? '#' : allOf(prefix)
-  return deny(state, session, 'queues', names) ?? deny(state, session, 'publish', names)
+  return (
+    deny(state, session, 'read', names) ??
+    deny(state, session, 'write', names) ??
+    deny(state, session, 'publish', names)
+  )
 }
 
 function hostOf({ exchanges }: State, name: string): Namespace | Rejection {

@@ -10,6 +10,8 @@ import {
   loginNameProblem,
   PASSWORD_HASH,
   permissionProblem,
+  permissionsText,
+  SCRAM_VERIFIERS,
   TOKEN_DIGEST,
   type UserRights,
   WRAPPED_PASSWORD_HASH,
@@ -23,9 +25,10 @@ import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
 import { removeSchedulesOf } from './schedules.ts'
 
-/** What a `setUser` changes. Null removes a password, a token or an access key. */
+/** What a `setUser` changes. Null removes a password, its SCRAM verifiers, a token or an access key. */
 interface Changes {
   readonly password: string | null | undefined
+  readonly scram: string | null | undefined
   readonly tokens: readonly (readonly [name: string, digest: string | null])[]
   readonly accessKeys: Fields
   readonly rights: UserRights
@@ -43,6 +46,10 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   const changes = problem ?? readChanges(state, fields)
   if (typeof changes === 'string') return invalid(changes)
   const known = users.get(name)
+  const { ifPermissions } = state.rules.hasFinePermissions ? fields : {}
+  if (ifPermissions !== undefined && ifPermissions !== (known && permissionsText(known))) {
+    return { code: 'Conflict', message: `the permissions of the user '${name}' have changed meanwhile` }
+  }
   if (known === undefined && users.size >= limits.usersMax)
     return limitExceeded(`there are ${limits.usersMax} users already`)
   const rejection = rejectionOf(state, known, changes) ?? accessKeyRejectionOf(users, known, changes)
@@ -50,6 +57,8 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
   const user = known ?? users.add(name)
   if (changes.password !== undefined) user.password = changes.password ?? ''
+  // The verifiers of a previous password must not stay valid.
+  if (changes.password !== undefined || changes.scram === null) user.scram = changes.scram ?? ''
   for (const [token, digest] of changes.tokens) users.setToken(user, token, digest ?? undefined)
   for (const [id, change] of Object.entries(changes.accessKeys)) {
     if (change === null) users.removeAccessKey(user, id)
@@ -91,6 +100,10 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   if (password !== undefined && password !== null && !isPasswordHash(rules, password)) {
     return 'the password is not a hash that the cluster knows'
   }
+  const { scram } = rules.hasFinePermissions ? fields : {}
+  if (scram !== undefined && scram !== null && !(isText(scram, SCRAM_VERIFIERS) && typeof password === 'string')) {
+    return 'the SCRAM verifiers are malformed, or come without their password'
+  }
   if (!isFields(tokens) || !isFields(rights)) return 'the tokens or the rights are not a map'
   const digests: [string, string | null][] = []
   for (const [name, digest] of Object.entries(tokens)) {
@@ -103,10 +116,10 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   if (!isFields(accessKeys)) return 'the access keys are not a map'
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
-    firstProblem(rights, permissionProblem) ??
-    firstProblem(denied, deniedProblem) ??
+    firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
+    firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(quotas, quotaProblem)
-  return problem ?? { password, tokens: digests, accessKeys, rights, denied, quotas }
+  return problem ?? { password, scram, tokens: digests, accessKeys, rights, denied, quotas }
 }
 
 function firstProblem(fields: Fields, problemOf: (name: string, value: Value) => string | undefined) {

@@ -170,7 +170,10 @@ function firstOf(state: State, redrive: Redrive): MessageRange | undefined {
     ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstPossiblePoison)
     : backlog.deadLetters?.firstOf(at, reason)
   if (first === undefined || !(redrive.movesUnread || isBefore(first, redrive))) return undefined
-  return user === '' || mayHaveDeadLettersOf(state, user, at, first.metadata?.deaths[0]?.owner) ? first : undefined
+  const need = redrive.to === undefined ? 'write' : 'read'
+  return user === '' || mayHaveDeadLettersOf(state, user, at, first.metadata?.deaths[0]?.owner, need)
+    ? first
+    : undefined
 }
 
 function older(a: MessageRange | undefined, b: MessageRange | undefined): MessageRange | undefined {

@@ -17,7 +17,7 @@ import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
 import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
-import { deny, publishAuthorizer } from '../routing/authorize.ts'
+import { denyAppend } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
 import { acceptsStoredBatches, pauseStoredBatches } from '../routing/stored-batches.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
@@ -116,8 +116,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
 
 function streamOf(state: State, session: Session, name: string, { partition }: BatchHeader): Stream | Rejection {
   if (streamNameProblem(name) !== undefined) return noSuchStream(name)
-  const forbidden = publishAuthorizer(state, session)?.(name) ?? deny(state, session, 'queues', name)
-  if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
+  const forbidden = denyAppend(state, session, name)
+  if (forbidden !== undefined) return forbidden
   const stream = state.streams.get(name)
   if (stream === undefined) return noSuchStream(name)
   if (partition < stream.partitions.length) return stream

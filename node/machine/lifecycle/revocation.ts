@@ -27,7 +27,7 @@ export function endForbidden(context: ApplyContext, user: string): void {
   for (const consumer of [...state.consumers.values()]) {
     const { session, queue } = consumer
     if (session.user !== user || consumer.ended) continue
-    const rejection = denyQueue(state, session, queue.name) ?? cut.get(queue)
+    const rejection = denyQueue(state, session, 'read', queue.name) ?? cut.get(queue)
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
 }

@@ -25,7 +25,7 @@ export function resumeBindings(state: State, queue: Queue): void {
   for (const binding of exchanges.leadingTo(exchanges.absentQueue(queue.name))) {
     const { from, key } = binding
     state.walked++
-    if (from.isSubscriptionKey(key) && !deny(state, creator, 'queues', from.name)) exchanges.redirect(binding, queue)
+    if (from.isSubscriptionKey(key) && !deny(state, creator, 'read', from.name)) exchanges.redirect(binding, queue)
   }
   if (exchanges.countTo(queue) > 0) state.routes.clear()
 }

@@ -40,9 +40,10 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const rest = names.length > most ? { after: names[most - 1]! } : state.schedules.size > 0 && { after: SCHEDULES_MARK }
   if (after !== '') return { queues, ...rest }
   const settings = [...state.overrides].map((each) => ({ queues: each.pattern, settings: each.settings }))
-  const users = [...state.users].map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => ({
+  const users = [...state.users].map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => ({
     user: name,
     password,
+    ...(scram !== '' && { scram }),
     tokens: Object.fromEntries(tokens),
     ...(accessKeys.size > 0 && { accessKeys: Object.fromEntries([...accessKeys].map((id) => [id, true as const])) }),
     rights,

@@ -108,13 +108,25 @@ export const redisSections = {
     },
   }),
   redisGroups: table({
-    columns: { stream: streamByName, name: text, lastId: entryId, offset: optional(real, NEVER), ...progressColumns },
+    columns: {
+      stream: streamByName,
+      name: text,
+      lastId: entryId,
+      offset: optional(real, NEVER),
+      creator: since(6, text, ''),
+      ...progressColumns,
+    },
     rows: ({ state }) =>
-      inGroups(state, ({ name, lastId, offset, progress }, stream) => [{ stream, name, lastId, offset, ...progress }]),
-    restore({ stream, name, lastId, offset, ...progress }, { state }) {
+      inGroups(state, ({ name, lastId, offset, creator, progress }, stream) => [
+        { stream, name, lastId, offset, creator, ...progress },
+      ]),
+    restore({ stream, name, lastId, offset, creator, ...progress }, { state }) {
       const redisGroups = groupsOf(stream)
       ensure(!redisGroups.has(name), 'a Redis group is there twice')
-      redisGroups.set(name, Object.assign(new RedisGroup(name, groupTotalsOf(state)), { lastId, offset, progress }))
+      redisGroups.set(
+        name,
+        Object.assign(new RedisGroup(name, groupTotalsOf(state)), { lastId, offset, creator, progress }),
+      )
     },
   }),
   readerConsumers: table({

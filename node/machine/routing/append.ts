@@ -29,7 +29,7 @@ export function appendRoute(
       : { code: 'Validation', message: 'only an append writes to a key' }
   }
   const { stream: name, keyWrite, delayMs, deliverAtMs } = attributes
-  const forbidden = streamNameProblem(name) === undefined ? deny(state, session, 'queues', name) : undefined
+  const forbidden = streamNameProblem(name) === undefined ? deny(state, session, 'write stream', name) : undefined
   if (forbidden !== undefined) return forbidden
   const target = state.streams.get(name)
   if (target === undefined) return noSuchStream(name)

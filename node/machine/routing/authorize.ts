@@ -7,7 +7,7 @@ import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
-import { isAllowed, missingPermission, type Permission } from '../../../wire/model/permissions.ts'
+import { coarsePermissionFor, isAllowed, missingPermission, type Need } from '../../../wire/model/permissions.ts'
 import { isHostPattern } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
@@ -25,32 +25,59 @@ const OWN_QUEUE = /^sub\.[^.]+$/
  * of a topic, queue, stream or exchange.
  */
 export function deny(
-  { users }: State,
+  state: State,
   session: Pick<Session, 'user'>,
-  permission: Permission,
+  need: Need,
   subject?: string,
 ): Rejection | undefined {
+  if (session.user === '' || isAllowed(state.users.get(session.user), need, subject)) return undefined
+  if (need === 'publish' && subject !== undefined && writesStream(state, session.user, subject)) return undefined
+  return forbidden(state, session, need, subject)
+}
+
+/** The rejection for a missing permission. Its text is replicated state, so each machine version keeps its own. */
+export function forbidden({ rules }: State, { user }: Pick<Session, 'user'>, need: Need, subject?: string): Rejection {
+  const named = rules.hasFinePermissions ? need : coarsePermissionFor(need)
+  return { code: 'Forbidden', message: missingPermission(user, named, subject) }
+}
+
+/** `write` for a stream includes `publish` for the topic that has the stream's name. */
+function writesStream({ streams, users }: State, user: string, topic: string): boolean {
+  return streams.has(topic) && isAllowed(users.get(user), 'publishTo stream', topic)
+}
+
+/**
+ * Returns a rejection unless the session may append to the stream under the stream's own name, as Kafka's producers do.
+ * The stream need not exist.
+ */
+export function denyAppend(state: State, session: Session, stream: string): Rejection | undefined {
   if (session.user === '') return undefined
-  if (isAllowed(users.get(session.user), permission, subject)) return undefined
-  return { code: 'Forbidden', message: missingPermission(session.user, permission, subject) }
+  const [asWriter, asPublisher] = [deny(state, session, 'write stream', stream), denyOwnTopic(state, session, stream)]
+  return state.rules.hasFinePermissions ? (asWriter ?? asPublisher) : (asPublisher ?? asWriter)
+}
+
+/** Returns a rejection unless the session's user may publish on the topic that has the name of a present or new stream. */
+export function denyOwnTopic(state: State, session: Session, stream: string): Rejection | undefined {
+  const user = state.users.get(session.user)
+  if (user?.mayPublish(stream) || isAllowed(user, 'publishTo stream', stream)) return undefined
+  return forbidden(state, session, 'publish', stream)
 }
 
 /**
  * Returns a rejection unless the session has the permission for all names in the virtual host `/`. Unlike a check of
  * the pattern `#`, it passes even if whole other virtual hosts are denied to the user.
  */
-export function denyInRoot(state: State, session: Session, permission: 'queues' | 'publish'): Rejection | undefined {
-  const user = state.users.get(session.user)
-  const denied =
-    user?.denied[permission]?.filter((pattern) => !isHostPattern(pattern, state.exchanges.virtualHosts)) ?? []
-  const isGranted =
-    user !== undefined && isAllowed({ rights: user.rights, denied: { [permission]: denied } }, permission, '#')
+export function denyInRoot(state: State, session: Session, permission: 'write' | 'publish'): Rejection | undefined {
+  const { rights = {}, denied = {} } = state.users.get(session.user) ?? {}
+  const isInRoot = (pattern: string) => !isHostPattern(pattern, state.exchanges.virtualHosts)
+  const inRoot = Object.entries(denied).map(([list, patterns]) => [list, patterns?.filter(isInRoot)])
+  const isGranted = isAllowed({ rights, denied: Object.fromEntries(inRoot) }, permission, '#')
   return isGranted ? undefined : deny(state, session, permission, '#')
 }
 
-/** Returns a rejection if the session may not use the queue. It may always use the queues that are exclusive to it. */
-export function denyQueue(state: State, session: Session, name: string): Rejection | undefined {
-  return isOwn(state, session, name) ? undefined : deny(state, session, 'queues', name)
+/** Returns a rejection if the session may not do this with the queue. It may do everything with its exclusive queues. */
+export function denyQueue(state: State, session: Session, need: Need, name: string): Rejection | undefined {
+  return isOwn(state, session, name) ? undefined : deny(state, session, need, name)
 }
 
 /** Whether the queue is exclusive to the session. */
@@ -61,18 +88,20 @@ export function isOwn(state: State, session: Session, name: string): boolean {
 /**
  * Whether the user `name` may access the dead letters that came from the queue `origin`, without the permission for the
  * queue that holds them. Dead letters of an exclusive queue are only for its owner and for admins. They outlast that
- * queue, so `previousOwner` passes the owner from the dead-letter record.
+ * queue, so `previousOwner` passes the owner from the dead-letter record. `need` is what the user needs for `origin`
+ * besides `read`.
  */
 export function mayHaveDeadLettersOf(
   { users, queues }: State,
   name: string,
   origin: string,
   previousOwner?: string,
+  need: Need = 'read',
 ): boolean {
   const user = users.get(name)
   const owner = previousOwner ?? queues.get(origin)?.owner?.user
   const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
-  return !isPrivate && isAllowed(user, 'queues', origin)
+  return !isPrivate && isAllowed(user, 'read', origin) && (need === 'read' || isAllowed(user, need, origin))
 }
 
 /**
@@ -88,7 +117,7 @@ export function isSubscription(state: State, name: string): boolean {
  * subscribe.
  */
 export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
-  if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'queues', exchange)
+  if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'read', exchange)
   return deny(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
@@ -102,7 +131,15 @@ export function publishAuthorizer(
   const denyTopic = (topic: string): Rejection | undefined => {
     // An overlong topic has no route, and must not be quoted in a rejection.
     if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
-    return { code: 'Forbidden', message: missingPermission(session.user, 'publish', topic) }
+    return writesStream(state, session.user, topic) ? undefined : forbidden(state, session, 'publish', topic)
+  }
+  const denyExchange = (name: string): Rejection | undefined =>
+    name.length > limits.nameBytesMax || user?.mayPublish(name) ? undefined : deny(state, session, 'publishTo', name)
+  /** The routing key of a default exchange names a queue, a store or a stream. */
+  const denyNamed = (name: string): Rejection | undefined => {
+    const stream = state.rules.checksAllProducers ? state.streams.get(name) : undefined
+    const isAppend = stream !== undefined && stream.kind !== 'store'
+    return isAppend ? denyAppend(state, session, name) : denyQueue(state, session, 'write', name)
   }
   /**
    * If exchanges pass a message on to `amq.topic`, each of its routing keys becomes a topic, and needs the permission
@@ -117,15 +154,15 @@ export function publishAuthorizer(
   }
   return (destination) => {
     const queue = destinedQueue(destination)
-    if (queue !== undefined) return denyQueue(state, session, queue)
+    if (queue !== undefined) return denyQueue(state, session, 'write', queue)
     const target = destinedExchange(destination)
     if (target === undefined) return denyTopic(destination)
     const { exchange, keys } = target
     const names = namedQueues(state, exchange, keys)
     if (exchange !== TOPICS_EXCHANGE && names === undefined)
-      return denyTopic(exchange) ?? denyArrival(destination, keys)
+      return denyExchange(exchange) ?? denyArrival(destination, keys)
     const checked = (names ?? keys).filter((key) => key.length <= limits.nameBytesMax)
-    const denyKey = exchange === TOPICS_EXCHANGE ? denyTopic : (name: string) => denyQueue(state, session, name)
+    const denyKey = exchange === TOPICS_EXCHANGE ? denyTopic : denyNamed
     return checked.map(denyKey).find((rejection) => rejection !== undefined)
   }
 }

@@ -1,6 +1,5 @@
 /** Where the messages of a schedule go. They are published with the permissions of its owner. */
 
-import { missingPermission } from '../../../wire/model/permissions.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
 import type { Route, State } from '../state/state.ts'
@@ -13,9 +12,9 @@ type Sender = Pick<Schedule, 'definition' | 'owner'>
 
 /** Returns a rejection if the schedule's owner may not publish its messages. */
 export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
-  if (topic === undefined) return deny(state, { user: owner }, 'queues', queue)
+  if (topic === undefined) return deny(state, { user: owner }, 'write', queue)
   if (owner === '' || state.users.get(owner)?.mayPublish(topic)) return undefined
-  return { code: 'Forbidden', message: missingPermission(owner, 'publish', topic) }
+  return deny(state, { user: owner }, 'publish', topic)
 }
 
 /**

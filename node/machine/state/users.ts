@@ -35,6 +35,8 @@ export class StoredUser {
   readonly name: string
   /** The hash of the user's password. Empty if the user has no password. */
   password = ''
+  /** The SCRAM verifiers of the password. Empty unless the user has opted in. */
+  scram = ''
   /**
    * The digests of the user's login tokens, by token name. Only the class `Users` writes them, since it indexes them.
    */

@@ -64,6 +64,7 @@ export class UsersView extends View {
   readonly all = this.query(({ users }) => [...users])
   readonly withToken = this.query(({ users }, digest: string) => users.withToken(digest))
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
+  readonly hasStream = this.query(({ streams }, name: string) => streams.has(name))
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
 

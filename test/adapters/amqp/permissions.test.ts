@@ -79,11 +79,11 @@ it('the errors of basic.consume do not reveal a queue to a user without permissi
   }
 })
 
-it('a stream needs the permissions of a queue, and its consumers end when they lose them', async () => {
+it('a stream needs permissions for its name, and its consumers end when they lose them', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const root = await mesh.client('n1', { token: 'root-token' })
   await root.admin.setUser('root', { tokens: tokensOf('root'), rights: { admin: true } })
-  await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['stream.#'] } })
+  await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['stream.#'], publish: ['stream.#'] } })
   await root.stream('secret').declare({ retention: 'forever' })
   const connection = await amqp.connect(`amqp://${ANN}@127.0.0.1:${mesh.node('n1').amqpPort}`, NO_DELAY)
   const own = await (await (await Scene.on(connection.setMaxListeners(0))).declare()).fill(2)

@@ -88,18 +88,18 @@ describe('a login', () => {
 
   it('is needed, and fails with a wrong password or another mechanism', async () => {
     const { user } = await userWith({ password: 'a password' })
-    const [wrong, scram, none] = [
+    const [wrong, kerberos, none] = [
       await wireClientOf(secured()),
       await wireClientOf(secured()),
       await wireClientOf(secured()),
     ]
     expect(await wrong.logIn(user, 'a guess')).toBe(Code.saslAuthenticationFailed)
-    expect(await scram.call('SaslHandshake', { mechanism: 'SCRAM-SHA-256' })).toEqual({
+    expect(await kerberos.call('SaslHandshake', { mechanism: 'GSSAPI' })).toEqual({
       errorCode: Code.unsupportedSaslMechanism,
-      mechanisms: ['PLAIN'],
+      mechanisms: ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'],
     })
     await expect(none.call('Metadata', { topics: null })).rejects.toThrow('closed')
-    await Promise.all([wrong.closed, scram.closed])
+    await Promise.all([wrong.closed, kerberos.closed])
   })
 
   it("does not tell a client that it refuses the node's own URL", async () => {

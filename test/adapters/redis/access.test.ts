@@ -54,7 +54,10 @@ it('A user neither uses nor sees the keys of others, and a transaction with one 
   ]
   for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
   await redis.set('ann.mark', 1)
-  expect(await errorOf(redis.multi().del('ann.mark').del('other.count').exec())).toMatch(/^EXECABORT.*NOPERM/)
+  await expect(redis.multi().del('ann.mark').del('other.count').exec()).rejects.toMatchObject({
+    message: expect.stringMatching(/^EXECABORT/),
+    previousErrors: [{ message: expect.stringMatching(/^NOPERM/) }],
+  })
   expect(await redis.rpop(Buffer.from('ann.\xff', 'latin1'))).toBe(null)
   expect(await redis.scan(0)).toEqual(['0', ['ann.mark']])
 })
@@ -69,6 +72,7 @@ it('A user publishes to, subscribes to and sees only the channels of its permiss
     redis.spublish('other.news', 'a'),
     redis.subscribe('cat.news', 'other.news'),
     redis.ssubscribe('other.news'),
+    redis.psubscribe('other.*'),
   ]
   for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
   expect(await redis.pubsub('CHANNELS')).toEqual(['cat.news'])
@@ -109,7 +113,7 @@ it('A node with TLS serves clients over TLS, and tells the others so', async () 
 })
 
 it('One user cannot take all patterns of a node, whatever the number of its connections', async () => {
-  await addUser('greedy', {})
+  await addUser('greedy', { subscribe: ['#'] })
   const login = { username: 'greedy', password: tokenOf('greedy') }
   const outcomes: string[] = []
   for (let i = 0; i < 8; i++) {
@@ -122,6 +126,5 @@ it('One user cannot take all patterns of a node, whatever the number of its conn
     outcomes.map((_, i) => i >= 4),
   )
   const client = closeAfterTest(await mesh().client('n1', { token: login.password }))
-  await closeAfterTest(await mesh().client('n1', { token })).admin.setUser('greedy', { rights: { subscribe: ['#'] } })
   await expect(client.listen('news.*', () => {})).rejects.toMatchObject({ code: 'LimitExceeded' })
 })

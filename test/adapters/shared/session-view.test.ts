@@ -18,6 +18,9 @@ const protocol = { name: 'test', values: { a: '1' } }
 const everything = ['#']
 const users = {
   queues: { rights: { queues: ['shop.#'] } },
+  read: { rights: { read: ['shop.#'] } },
+  write: { rights: { write: ['shop.#'] } },
+  configure: { rights: { configure: ['shop.#'] } },
   publish: { rights: { publish: ['shop.#'] } },
   elsewhere: { rights: { queues: ['other.#'], publish: ['other.#'] } },
   denied: { rights: { queues: everything, publish: everything }, denied: { queues: ['shop.#'], publish: ['shop.#'] } },
@@ -119,6 +122,7 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   streamCounts: (view) => view.streamCounts('shop.events') !== undefined,
   streamInfo: (view) => isRead(view.streamInfo('shop.events')),
   partition: (view) => view.partition('shop.events', 0) !== undefined,
+  readablePartition: (view) => view.readablePartition('shop.events', 0) !== undefined,
   async watchStream(view) {
     let hasChanged = false
     const unwatch = view.watchStream('shop.events', () => {
@@ -157,12 +161,15 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
     view.needsOf({ operations: [{ type: 'range', name: 'shop.events', from: '5-0', to: '6-0', max: 1 }] }).length > 0,
 }
 
-/** The users that a member serves, unless that is only the user `queues`. */
-const served: Partial<Record<ViewMember, UserName[]>> = {
-  exchangeNames: ['queues', 'publish'],
-  exchangeProtocol: ['queues', 'publish'],
-  bindingsFrom: ['queues', 'publish'],
-  targetProtocol: ['publish'],
+const SEEING: UserName[] = ['queues', 'read', 'write', 'configure']
+const READING =
+  /^(isEmpty|needsRenewal|streamInfo|read|watchStream|\w+Timestamp|isCommitting|poppable|nextPopped|unread)/
+
+function servedBy(member: ViewMember): UserName[] {
+  if (member === 'targetProtocol') return ['write', 'publish']
+  if (member.startsWith('consumerGroup')) return ['queues', 'read', 'configure']
+  if (/^(exchange|bindings)/.test(member)) return [...SEEING, 'publish']
+  return READING.test(member) ? ['queues', 'read'] : SEEING
 }
 
 describe("a session's view", () => {
@@ -172,7 +179,7 @@ describe("a session's view", () => {
       if (await probes[member](view)) shown.push(name)
       if (view.allows(member, 'shop.jobs')) allowed.push(name)
     }
-    const expected = served[member] ?? ['queues']
+    const expected = servedBy(member)
     expect({ shown, allowed }).toEqual({ shown: expected, allowed: expected })
   })
 

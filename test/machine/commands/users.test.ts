@@ -130,7 +130,7 @@ describe('a publish', () => {
     const refused = effects.flatMap((effect) => (effect.type === 'outcome' ? [effect.outcome] : []))
     expect(refused).toEqual([
       { sequence: 2, code: 'Forbidden', message: "the user 'ann' lacks the right 'publish' for 'b.1'" },
-      { sequence: 5, code: 'Forbidden', message: "the user 'ann' lacks the right 'queues' for 'other'" },
+      { sequence: 5, code: 'Forbidden', message: "the user 'ann' lacks the right 'write' for 'other'" },
     ])
     expect(world.machine.queues.stats('all')?.ready).toBe(2)
     expect(world.machine.queues.stats('own')?.ready).toBe(1)

@@ -537,7 +537,7 @@ export const invariants: readonly Invariant[] = [
     sentence: 'the user of each consumer has the right to its queue',
     *violations(state) {
       for (const consumer of state.consumers.values()) {
-        if (denyQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
+        if (denyQueue(state, consumer.session, 'read', consumer.queue.name) !== undefined) yield nameOf(consumer)
       }
     },
   },

@@ -21,6 +21,7 @@ import {
   purge,
   use,
 } from './queues.ts'
+import { repetitionOf } from './redeclarations.ts'
 import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
@@ -66,7 +67,11 @@ export function applyCommand(
   if (model.machineVersion < 6 && /StreamReader$|^setLimit$/.test(command.type)) return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if ('policy' in command) return applyPolicyCommand(model, session, command)
-  if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
+  if (!mayCommand(model, session, command)) {
+    const repetition = repetitionOf(model, session, command)
+    if (repetition !== 'compared')
+      return repetition === 'skipped' ? undefined : { code: 'Forbidden', message: ANY_TEXT }
+  }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   if (isStreamCommand(command)) return applyStreamCommand(model, session, command)
   switch (command.type) {

@@ -25,7 +25,9 @@ export function applyConsumerGroupCommand(
   session: ModelSession,
   command: KafkaGroupCommand,
 ): CommandResult | undefined {
-  const code = model.machineVersion < 5 ? 'Validation' : (nameCode(model, session, command.group) ?? run())
+  const right = command.type.startsWith('delete') ? 'configure' : 'read'
+  const code =
+    model.machineVersion < 5 ? 'Validation' : (nameCode(model, session, command.group, right, 'group') ?? run())
   return code && { code, message: ANY_TEXT }
 
   function run(): Code {
@@ -91,9 +93,15 @@ function deadlineOf(model: ModelState, group: ModelConsumerGroup): number {
   return model.timeMs + Math.max(1, ...admitted(group).map(({ rebalanceTimeoutMs }) => rebalanceTimeoutMs))
 }
 
-function nameCode(model: ModelState, session: ModelSession, name: string): Code {
+function nameCode(
+  model: ModelState,
+  session: ModelSession,
+  name: string,
+  right: 'read' | 'configure',
+  kind: 'group' | 'stream',
+): Code {
   if (queueNameProblem(name) !== undefined) return 'Validation'
-  return has(model, session, 'queues', name) ? undefined : 'Forbidden'
+  return has(model, session, right, name, kind) ? undefined : 'Forbidden'
 }
 
 function memberCode(
@@ -115,7 +123,8 @@ function partitionsCode(
 ): Code {
   const codes = list.map(({ stream, partition }) => {
     return (
-      nameCode(model, session, stream) ?? (model.streamNamed(stream)?.partitions[partition] ? undefined : 'NotFound')
+      nameCode(model, session, stream, 'read', 'stream') ??
+      (model.streamNamed(stream)?.partitions[partition] ? undefined : 'NotFound')
     )
   })
   return codes.find((code) => code !== undefined)

@@ -24,7 +24,7 @@ import {
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
 
-const NO_VALUES = '{}'
+export const NO_VALUES = '{}'
 const defaults = {
   durable: true,
   autoDelete: false,
@@ -38,7 +38,7 @@ export function isExchangeCommand(command: ControlCommand): command is ExchangeC
   return 'exchange' in command
 }
 
-function exchangeNamed(model: ModelState, name: string): ModelExchange | undefined {
+export function exchangeNamed(model: ModelState, name: string): ModelExchange | undefined {
   return model.exchanges.find((each) => each.name === name)
 }
 
@@ -177,7 +177,7 @@ export function suspendBindings(model: ModelState, { name }: ModelQueue): void {
 
 export function resumeBindings(model: ModelState, { name, creator: user = '' }: ModelQueue): void {
   model.bindings = model.bindings.map((way) => {
-    const resumes = way.to === `?${name}` && isSubscription(model, way) && has(model, { user }, 'queues', way.from)
+    const resumes = way.to === `?${name}` && isSubscription(model, way) && has(model, { user }, 'read', way.from)
     return resumes ? { ...way, to: `#${name}` } : way
   })
 }

@@ -30,10 +30,17 @@ export function isLoginName(name: string): boolean {
 }
 
 /** Whether the right exists and can have this value. */
-export function isRight(right: string, value: unknown): boolean {
+export function isRight(right: string, value: unknown, machineVersion: number): boolean {
   if (['observe', 'manage', 'admin'].includes(right)) return typeof value === 'boolean'
-  if (!['publish', 'subscribe', 'respond', 'queues'].includes(right) || !Array.isArray(value)) return false
-  return value.every((each) => typeof each === 'string' && patternProblem(each) === undefined)
+  const isFine = machineVersion >= 6 && ['read', 'write', 'configure'].includes(right)
+  if (!(isFine || ['publish', 'subscribe', 'respond', 'queues'].includes(right)) || !Array.isArray(value)) return false
+  return value.every((each) => {
+    if (typeof each !== 'string') return false
+    const names = isFine
+      ? each.replace(right === 'configure' ? /^#(stream|group|new-stream):/ : /^#(stream|group):/, '')
+      : each
+    return patternProblem(machineVersion >= 6 ? names.replace(/(?<=\w)\*$/, '') : names) === undefined
+  })
 }
 
 function nameProblem(noun: string, name: string, wildcards: readonly string[]): string | undefined {

@@ -28,7 +28,7 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
     return known === undefined ? rejected('NotFound') : replacePolicies(model, others)
   }
   const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
-  const mayForward = has(model, session, 'queues', names) && has(model, session, 'publish', names)
+  const mayForward = (['read', 'write', 'publish'] as const).every((right) => has(model, session, right, names))
   if (forwards && !mayForward) return rejected('Forbidden')
   const { pattern, definition, applyTo = 'all', priority = 0, amqpOnly = false } = command
   if (pattern === '(') return rejected('Validation')

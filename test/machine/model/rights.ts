@@ -1,11 +1,31 @@
 /** Which rights a user of the reference model has, by its patterns and by those that are denied. */
-import type { Permission, UserRights } from '../../../wire/model/permissions.ts'
+import type {
+  DeniedPatterns,
+  FinePermission,
+  ObjectKind,
+  PatternRight,
+  Permission,
+} from '../../../wire/model/permissions.ts'
 import { type ModelSession, type ModelState, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */
 function isCovered(patterns: readonly string[], subject: string): boolean {
   const examples = examplesOf(subject.split('.'))
-  return patterns.some((pattern) => examples.every((example) => matches(pattern.split('.'), example)))
+  return patterns.some((pattern) => examples.every((example) => isMatch(pattern, example)))
+}
+
+/** The prefixes of the random logs have no other wildcards. */
+function isMatch(pattern: string, words: readonly string[]): boolean {
+  return /\w\*$/.test(pattern) ? words.join('.').startsWith(pattern.slice(0, -1)) : matches(pattern.split('.'), words)
+}
+
+/** The denied patterns of the random logs are names, or prefixes of one word. */
+function isDenied(patterns: readonly string[], subject: string): boolean {
+  return patterns.some((each) =>
+    each.endsWith('*')
+      ? /^[*#](\.|$)/.test(subject) || isMatch(each, [subject])
+      : matches(subject.split('.'), each.split('.')),
+  )
 }
 
 /** Topics that a pattern matches, with as many words as the patterns of the random logs can tell apart. */
@@ -15,17 +35,84 @@ function examplesOf([word, ...rest]: readonly string[]): string[][] {
   return some.flatMap((words) => examplesOf(rest).map((others) => [...words, ...others]))
 }
 
-export function has(model: ModelState, session: Pick<ModelSession, 'user'>, right: Permission, subject = ''): boolean {
-  if (session.user === '') return true
-  const user = model.users.find(({ name }) => name === session.user)
-  const value = user?.rights[right]
-  if (typeof value !== 'object') return value === true
-  // The denied patterns of the random logs have no wildcards.
-  const denied = (user!.denied as UserRights)[right] as readonly string[] | undefined
-  return isCovered(value, subject) && !denied?.some((name) => matches(subject.split('.'), name.split('.')))
+type Who = Pick<ModelSession, 'user'>
+
+/** The patterns that apply to an object of one of these kinds, without their kinds. */
+function patternsOf(
+  lists: DeniedPatterns | undefined,
+  names: readonly PatternRight[],
+  kinds: readonly string[],
+): string[] {
+  return names
+    .flatMap((name) => lists?.[name] ?? [])
+    .flatMap((pattern) => {
+      const [, kind, rest] = /^#([\w-]+):(.*)/.exec(pattern) ?? []
+      return kind === undefined ? pattern : kinds.includes(kind) ? rest! : []
+    })
 }
 
-export function mayHaveLettersOf(model: ModelState, user: string, origin: string, formerOwner?: string): boolean {
+function isGranted(
+  model: ModelState,
+  who: Who,
+  [granting, denying]: readonly [PatternRight[], PatternRight[]],
+  subject: string,
+  kind?: ObjectKind,
+): boolean {
+  if (who.user === '') return true
+  const user = model.users.find(({ name }) => name === who.user)
+  const kinds = kind === undefined ? [] : kind === 'new-stream' ? [kind, 'stream'] : [kind]
+  return (
+    isCovered(patternsOf(user?.rights, granting, subject.startsWith('meshmq.') ? [] : kinds), subject) &&
+    !isDenied(patternsOf(user?.denied, denying, kind === undefined ? ['stream'] : kinds), subject)
+  )
+}
+
+export function has(
+  model: ModelState,
+  who: Who,
+  right: Exclude<Permission, 'queues'>,
+  subject = '',
+  kind?: ObjectKind,
+): boolean {
+  if (right === 'observe' || right === 'manage' || right === 'admin') {
+    return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[right] === true
+  }
+  const lists: PatternRight[] = ['read', 'write', 'configure'].includes(right) ? [right, 'queues'] : [right]
+  if (isGranted(model, who, [lists, lists], subject, kind)) return true
+  return right === 'publish' && model.streamNamed(subject) !== undefined && mayPublishTo(model, who, subject, 'stream')
+}
+
+/** Whether the user may publish to an exchange, or under the name of a stream. */
+export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
+  return (
+    isGranted(model, who, [['publish'], ['publish']], name) ||
+    isGranted(model, who, [['write'], ['write', 'queues', 'publish']], name, kind)
+  )
+}
+
+export function mayDelete(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
+  return has(model, who, 'manage') || isGranted(model, who, [['configure'], ['configure', 'queues']], name, kind)
+}
+
+export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
+  const user = model.users.find((each) => each.name === who.user)
+  const creates = kind === 'stream' && isCovered(patternsOf(user?.rights, ['configure'], ['new-stream']), name)
+  const isClosed = isDenied(patternsOf(user?.denied, ['configure', 'queues'], ['stream']), name)
+  const rights = ['read', 'write', 'configure'] as const
+  return (
+    rights.some((right) => has(model, who, right, name, kind)) || (creates && !isClosed && !name.startsWith('meshmq.'))
+  )
+}
+
+/** `right` is what the user needs for the origin besides `read`. */
+export function mayHaveLettersOf(
+  model: ModelState,
+  user: string,
+  origin: string,
+  formerOwner?: string,
+  right: FinePermission = 'read',
+): boolean {
   const owner = formerOwner ?? model.queueNamed(origin)?.owner?.user ?? user
-  return has(model, { user }, 'queues', origin) && (owner === user || has(model, { user }, 'admin'))
+  const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, right, origin)
+  return isAllowed && (owner === user || has(model, { user }, 'admin'))
 }

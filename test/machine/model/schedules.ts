@@ -20,7 +20,7 @@ function rejected(code: Code): CommandResult {
 }
 
 function mayPublish(model: ModelState, { definition: { topic, queue }, owner: user }: Sender): boolean {
-  return topic === undefined ? has(model, { user }, 'queues', queue) : has(model, { user }, 'publish', topic)
+  return topic === undefined ? has(model, { user }, 'write', queue) : has(model, { user }, 'publish', topic)
 }
 
 /** The queues that get a run, or why neither a queue nor a stream gets it. */

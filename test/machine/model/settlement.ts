@@ -376,7 +376,16 @@ export function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessa
   // A dead letter that the user may not access ends the redrive from its origin.
   const isBarred = (origin: string) => {
     const first = left.find((each) => originOf(each) === origin)!
-    return redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, origin, first.deaths[0]!.owner)
+    return (
+      redrive.user !== undefined &&
+      !mayHaveLettersOf(
+        model,
+        redrive.user,
+        origin,
+        first.deaths[0]!.owner,
+        redrive.to === undefined ? 'write' : 'read',
+      )
+    )
   }
   return left
     .filter((each) => !isBarred(originOf(each)))

@@ -298,6 +298,7 @@ export const NO_SESSION: ModelSession = {
 export interface ModelUser {
   readonly name: string
   readonly password: string
+  readonly scram: string
   /** Digests by names. */
   readonly tokens: Readonly<Record<string, string>>
   /** Ids, in the order in which they were added. */

@@ -2,6 +2,7 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { callerOf, isForeign, shareRetention } from './defaults.ts'
@@ -41,8 +42,8 @@ export function isStreamCommand(command: ModelCommand): command is StreamCommand
 }
 
 /** An invalid name needs no right, since it is rejected anyway. */
-export function mayUseStream(model: ModelState, session: ModelSession, name: string): boolean {
-  return queueNameProblem(name) !== undefined || has(model, session, 'queues', name)
+export function mayUseStream(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
+  return queueNameProblem(name) !== undefined || has(model, session, right, name, 'stream')
 }
 
 export function applyStreamCommand(
@@ -175,7 +176,7 @@ export function mayBeEmpty(model: ModelState, stream: ModelStream): boolean {
   return stream.delayed.length === 0 && hasMessages(stream) && retentionWithPolicies(model, stream).ageMs !== undefined
 }
 
-function isRetention(retention: RetentionLimits): boolean {
+export function isRetention(retention: RetentionLimits): boolean {
   return Object.entries(retention).every(([limit, value]) => {
     return LIMITS.includes(limit) && Number.isInteger(value) && value >= 1
   })
@@ -194,7 +195,7 @@ export function rejectionOfAppend(
   { stream: name, keyWrite, delayMs, deliverAtMs }: MessageAttributes,
 ): CommandResult | undefined {
   if (name === undefined) return keyWrite === undefined ? undefined : rejected('Validation')
-  if (!mayUseStream(model, session, name)) return rejected('Forbidden')
+  if (!mayUseStream(model, session, 'write', name)) return rejected('Forbidden')
   if (queueNameProblem(name) !== undefined) return rejected('Validation')
   const stream = model.streamNamed(name)
   if (stream === undefined) return rejected('NotFound')

@@ -1,7 +1,9 @@
 /** Users of the reference model: the table of users, what each session may do, and what a change of rights revokes. */
 
+import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
 import {
@@ -15,9 +17,10 @@ import {
 } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { endConsumer, isTarget } from './queues.ts'
-import { has, mayHaveLettersOf } from './rights.ts'
+import { has, mayDelete, mayHaveLettersOf, mayPublishTo } from './rights.ts'
 import type { ModelCommand } from './state.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
+import { isStore } from './stream-keys.ts'
 import { mayUseStream } from './streams.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
@@ -28,6 +31,8 @@ const TOPICS = 'amq.topic'
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
 /** The valid ids of access keys in random commands. */
 export const ACCESS_KEYS = ['A', 'B', '7'].map((letter) => letter.repeat(20))
+/** Valid from version 6 on. */
+export const VERIFIERS = ['$scram$i=4096', ...[22, 43, 43, 86, 86].map((length) => 'v'.repeat(length))].join('$')
 /** Valid from version 5 on. */
 export const WRAPPED_HASH = `$scrypt-sha256$ln=14,r=8,p=5$${'s'.repeat(22)}$${'w'.repeat(43)}`
 
@@ -38,17 +43,24 @@ function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
 /** Whether the session may redrive the dead letters of all queues. */
 export function mayRedriveAll(model: ModelState, session: ModelSession, command: CommandOf<'redrive'>): boolean {
   const to = command.to ?? command.origin
-  const mayGo = to === undefined ? has(model, session, 'manage') : mayName(model, session, to)
-  return mayName(model, session, command.queue) && mayGo
+  const mayGo = to === undefined ? has(model, session, 'manage') : mayName(model, session, 'write', to)
+  return mayName(model, session, 'read', command.queue) && mayGo
 }
 
-function mayRedriveOwn(model: ModelState, session: ModelSession, { queue, to, origin }: CommandOf<'redrive'>): boolean {
+function mayRedriveOwn(
+  model: ModelState,
+  session: ModelSession,
+  { queue, to, origin }: CommandOf<'redrive'>,
+  right: FinePermission = 'read',
+): boolean {
   const source = model.queueNamed(queue)
-  const hasQueues = model.users.some(({ name, rights }) => name === session.user && rights.queues !== undefined)
-  const isOpen = mayName(model, session, queue) || (hasQueues && source !== undefined && isTarget(model, source))
+  const hasAny = model.users.some(({ name, rights }) => name === session.user && (rights.queues ?? rights[right]))
+  const isOpen = mayName(model, session, right, queue) || (hasAny && source !== undefined && isTarget(model, source))
   const isItsOwn =
-    origin === undefined || queueNameProblem(origin) !== undefined || mayHaveLettersOf(model, session.user, origin)
-  return model.machineVersion >= 5 && isOpen && isItsOwn && mayName(model, session, to)
+    origin === undefined ||
+    queueNameProblem(origin) !== undefined ||
+    mayHaveLettersOf(model, session.user, origin, undefined, to === undefined ? 'write' : 'read')
+  return model.machineVersion >= 5 && isOpen && isItsOwn && mayName(model, session, 'write', to)
 }
 
 /** Whether an operator may choose where the dead letters of these queues go. */
@@ -56,7 +68,7 @@ function mayRedirect(model: ModelState, session: ModelSession, { queues, setting
   const to = settings?.deadLetter ?? { drop: true }
   if (model.machineVersion < 5 || patternProblem(queues) !== undefined) return true
   if (typeof to === 'string' && queueNameProblem(to) !== undefined) return true
-  if (to === false ? !has(model, session, 'queues', DEAD_LETTERS) : typeof to === 'object' && 'drop' in to) return true
+  if (to === false ? !has(model, session, 'read', DEAD_LETTERS) : typeof to === 'object' && 'drop' in to) return true
   return mayHaveLettersOf(model, session.user, queues)
 }
 
@@ -68,16 +80,16 @@ function isOwnPassword(model: ModelState, session: ModelSession, command: Comman
 }
 
 /** An invalid name needs no right, since the command rejects it. */
-function mayName(model: ModelState, session: ModelSession, name: string | undefined): boolean {
-  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, name)
+function mayName(model: ModelState, session: ModelSession, right: FinePermission, name: string | undefined): boolean {
+  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, right, name)
 }
 
 function owns(model: ModelState, session: ModelSession, name: string): boolean {
   return model.users.some((each) => each.name === session.user) && model.queueNamed(name)?.owner === session
 }
 
-export function mayUse(model: ModelState, session: ModelSession, name: string): boolean {
-  return owns(model, session, name) || has(model, session, 'queues', name)
+export function mayUse(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
+  return owns(model, session, name) || has(model, session, right, name)
 }
 
 export function mayRespond(model: ModelState, session: ModelSession, topic: string): boolean {
@@ -88,23 +100,33 @@ export function mayRespond(model: ModelState, session: ModelSession, topic: stri
 export function mayPublish(model: ModelState, session: ModelSession, destination: string): boolean {
   if (session.user === '') return true
   const queue = destinedQueue(destination)
-  if (queue !== undefined) return mayUse(model, session, queue)
+  if (queue !== undefined) return mayUse(model, session, 'write', queue)
   const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
   const { exchange, keys } = way
   const names = namedQueues(model, exchange, keys)
-  if (names !== undefined) return names.every((name) => mayUse(model, session, name))
+  const mayReach = (name: string) => {
+    const stream = model.streamNamed(name)
+    if (model.machineVersion < 6 || stream === undefined || isStore(stream))
+      return mayUse(model, session, 'write', name)
+    return has(model, session, 'write', name, 'stream') && mayPublishTo(model, session, name, 'stream')
+  }
+  if (names !== undefined) return names.every(mayReach)
+  if (exchange !== TOPICS && !mayPublishTo(model, session, exchange)) return false
   const arrives =
     model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
-  return (exchange === TOPICS ? keys : [exchange, ...(arrives ? keys : [])]).every((topic) =>
-    has(model, session, 'publish', topic),
-  )
+  return (exchange === TOPICS || arrives ? keys : []).every((topic) => has(model, session, 'publish', topic))
 }
 
 /** Whether the session has the rights for the command. An invalid name needs none, since the command rejects it. */
 export function mayCommand(model: ModelState, session: ModelSession, command: ModelCommand): boolean {
   // The commands about consumer groups check their own rights.
   if (session.user === '' || 'group' in command) return true
-  const uses = (name: string | undefined) => mayName(model, session, name)
+  const may = (right: FinePermission) => (name: string | undefined) => mayName(model, session, right, name)
+  const [reads, writes, configures] = [may('read'), may('write'), may('configure')]
+  const deletes = (name: string, kind?: 'stream') =>
+    queueNameProblem(name) === undefined ? mayDelete(model, session, name, kind) : has(model, session, 'manage')
+  const mayForward = (queue: string, to: Parameters<typeof mayDeadLetterTo>[2]) =>
+    !to || (typeof to === 'object' && 'drop' in to) || (reads(queue) && mayDeadLetterTo(model, session, to))
   /** Subscriptions make queues of this form for themselves. */
   const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
   switch (command.type) {
@@ -123,17 +145,20 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'removeVirtualHost':
       return has(model, session, 'admin')
     case 'declareQueue':
-      return (command.exclusive === true && isFree(command.queue)) || uses(command.queue)
+      return (command.exclusive === true && isFree(command.queue)) || configures(command.queue)
     case 'configureQueue':
-      return uses(command.queue) && mayDeadLetterTo(model, session, command.settings.deadLetter)
-    case 'declareGroup':
+      return configures(command.queue) && mayForward(command.queue, command.settings.deadLetter)
+    case 'declareGroup': {
+      const known = model.queueNamed(command.queue)
+      const isItsOwn = known === undefined || (known.group !== undefined && known.creator === session.user)
+      const mayRead = mayUseStream(model, session, 'read', command.stream) && reads(command.queue)
       return (
-        mayUseStream(model, session, command.stream) &&
-        mayCommand(model, session, { settings: {}, ...command, type: 'configureQueue' })
+        mayRead && (isItsOwn || configures(command.queue)) && mayForward(command.queue, command.settings?.deadLetter)
       )
+    }
     case 'seekGroup': {
       const stream = model.queueNamed(command.queue)?.group?.stream
-      return uses(command.queue) && (stream === undefined || mayUseStream(model, session, stream.name))
+      return reads(command.queue) && (stream === undefined || mayUseStream(model, session, 'read', stream.name))
     }
     case 'overrideSettings':
       return (
@@ -145,54 +170,77 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'purgeQueue':
     case 'pauseQueue':
     case 'resumeQueue':
-      if (command.type === 'deleteQueue' && model.machineVersion >= 5 && command.sources?.every(uses) === false)
+      if (command.type === 'deleteQueue' && model.machineVersion >= 5 && command.sources?.every(configures) === false)
         return false
-      if (command.type === 'purgeQueue' && model.machineVersion >= 5 && uses(command.queue)) return true
-      return owns(model, session, command.queue) || isFree(command.queue) || has(model, session, 'manage')
+      if (command.type === 'purgeQueue' && model.machineVersion >= 5 && configures(command.queue)) return true
+      return owns(model, session, command.queue) || isFree(command.queue) || deletes(command.queue)
     case 'redrive':
       return mayRedriveAll(model, session, command) || mayRedriveOwn(model, session, command)
     case 'removeMessages':
     case 'promoteMessages':
-      return mayRedriveOwn(model, session, { type: 'redrive', queue: command.queue })
+      return mayRedriveOwn(model, session, { type: 'redrive', queue: command.queue }, 'configure')
     case 'redriveMessages':
       return mayRedriveOwn(model, session, { ...command, type: 'redrive' })
     case 'endRedrive':
       return (
-        uses(command.queue) || model.redrives.some(({ id, user }) => id === command.redrive && user === session.user)
+        reads(command.queue) ||
+        configures(command.queue) ||
+        model.redrives.some(({ id, user }) => id === command.redrive && user === session.user)
       )
     case 'move':
-      return uses(command.queue) && uses(command.to)
+      return reads(command.queue) && writes(command.to)
     case 'bind':
     case 'listen': {
       const right = command.type === 'bind' ? 'subscribe' : 'respond'
       const isValid = patternProblem(command.pattern) === undefined
       if (isValid && !has(model, session, right, command.pattern)) return false
-      return command.type === 'listen' || uses(command.queue)
+      return command.type === 'listen' || (configures(command.queue) && writes(command.queue))
     }
     case 'declareExchange': {
       const { exchange, alternate } = command
-      return mayUseExchange(model, session, exchange) && mayLead(model, session, alternate, '#')
+      const mayRead = alternate === undefined || mayUseExchange(model, session, 'read', exchange)
+      return mayUseExchange(model, session, 'configure', exchange) && mayRead && mayLead(model, session, alternate, '#')
     }
     case 'configureExchange':
     case 'deleteExchange':
-      return mayUseExchange(model, session, command.exchange)
+      return mayUseExchange(model, session, 'configure', command.exchange)
     case 'bindExchange':
     case 'unbindExchange': {
       const { exchange, queue, toExchange, key } = command
-      if (command.type === 'unbindExchange' && model.machineVersion >= 5 && queue !== undefined) return uses(queue)
+      if (command.type === 'unbindExchange' && model.machineVersion >= 5 && queue !== undefined)
+        return configures(queue)
       const isFiltered = ['topic', 'direct'].includes(kindOf(model, exchange) ?? '')
       const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
-      return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
+      const mayChange =
+        toExchange === undefined || toExchange === TOPICS || mayUseExchange(model, session, 'configure', toExchange)
+      return (
+        mayTake(model, session, command) &&
+        configures(queue) &&
+        writes(queue) &&
+        mayChange &&
+        mayLead(model, session, toExchange, passed)
+      )
     }
-    case 'declareStream':
+    case 'declareStream': {
+      const { stream, bind = [] } = command
+      if (queueNameProblem(stream) !== undefined) return true
+      const mayBind = bind.every((pattern) => pattern === stream) || mayUseStream(model, session, 'write', stream)
+      return has(model, session, 'configure', stream, model.streamNamed(stream) ? 'stream' : 'new-stream') && mayBind
+    }
     case 'bindStream':
+      return (['configure', 'write'] as const).every((right) => mayUseStream(model, session, right, command.stream))
     case 'addStreamReader':
+      return mayUseStream(model, session, 'read', command.stream)
     case 'unbindStream':
-      return mayUseStream(model, session, command.stream)
+      return mayUseStream(model, session, 'configure', command.stream)
     case 'setRetention':
-      return mayUseStream(model, session, command.stream) || has(model, session, 'manage')
+      return mayUseStream(model, session, 'configure', command.stream) || has(model, session, 'manage')
     case 'deleteStream':
-      return has(model, session, 'manage')
+      return deletes(command.stream, 'stream')
+    case 'unbind':
+      return configures(command.queue)
+    case 'countQueue':
+      return reads(command.queue) || writes(command.queue) || configures(command.queue)
     // These check their own rights.
     case 'setSchedule':
     case 'removeSchedule':
@@ -201,7 +249,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'removePolicy':
       return true
     default:
-      return uses(command.queue)
+      return reads(command.queue)
   }
 }
 
@@ -209,8 +257,8 @@ function kindOf(model: ModelState, exchange: string): string | undefined {
   return model.exchanges.find(({ name }) => name === exchange)?.kind
 }
 
-function mayUseExchange(model: ModelState, session: ModelSession, name: string): boolean {
-  return exchangeNameProblem(name) !== undefined || has(model, session, 'queues', name)
+function mayUseExchange(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
+  return exchangeNameProblem(name) !== undefined || has(model, session, right, name)
 }
 
 /** Whether the session may bind from the exchange with this key. */
@@ -219,14 +267,14 @@ function mayTake(
   session: ModelSession,
   { exchange, key }: Pick<ExchangeBinding, 'exchange' | 'key'>,
 ): boolean {
-  if (exchange !== TOPICS) return mayUseExchange(model, session, exchange)
+  if (exchange !== TOPICS) return mayUseExchange(model, session, 'read', exchange)
   return has(model, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
 /** Whether the session may route messages with these keys to the exchange. */
 function mayLead(model: ModelState, session: ModelSession, exchange: string | undefined, keys: string): boolean {
   if (exchange === undefined) return true
-  return exchange === TOPICS ? has(model, session, 'publish', keys) : mayUseExchange(model, session, exchange)
+  return exchange === TOPICS ? has(model, session, 'publish', keys) : mayUseExchange(model, session, 'write', exchange)
 }
 
 /** Whether the session may send dead letters there. */
@@ -235,15 +283,17 @@ function mayDeadLetterTo(
   session: ModelSession,
   to: string | false | null | undefined | DeadLetterRoute,
 ) {
-  if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, to)
+  if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, 'write', to)
   if (!to || 'drop' in to) return true
   if ('topic' in to) return has(model, session, 'publish', to.topic)
   const { exchange, key } = to
-  if (exchange === '') return key === undefined ? has(model, session, 'queues', '#') : mayUse(model, session, key)
+  if (exchange === '')
+    return key === undefined ? has(model, session, 'write', '#') : mayUse(model, session, 'write', key)
   const host = hostOfDefault(model, exchange)
-  if (host !== undefined && key === undefined) return has(model, session, 'queues', `${host}.*.#`)
-  if (host !== undefined) return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, name))
-  return has(model, session, 'publish', exchange === TOPICS ? (key ?? '#') : exchange)
+  if (host !== undefined && key === undefined) return has(model, session, 'write', `${host}.*.#`)
+  if (host !== undefined)
+    return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, 'write', name))
+  return exchange === TOPICS ? has(model, session, 'publish', key ?? '#') : mayPublishTo(model, session, exchange)
 }
 
 export function setUser(
@@ -259,9 +309,14 @@ export function setUser(
     password === null ||
     HASHES.includes(password) ||
     (password === WRAPPED_HASH && model.machineVersion >= 5)
-  const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
+  const { scram, ifPermissions } = model.machineVersion < 6 ? {} : newer
+  if (scram && (scram !== VERIFIERS || !password)) return rejected('Validation')
+  const lists = [...Object.entries(rights), ...Object.entries(denied)]
+  const areRights = lists.every(([right, value]) => isRight(right, value, model.machineVersion))
   if (!isLoginName(name) || !isHash || !areRights) return rejected('Validation')
   const known = model.users.find((each) => each.name === name)
+  if (ifPermissions !== undefined && (!known || !isDeepStrictEqual(JSON.parse(ifPermissions), listsOf(known))))
+    return rejected('Conflict')
   const all = model.users.flatMap((each) => Object.entries(each.tokens).map((token) => [each.name, ...token].join(' ')))
   for (const [token, digest] of Object.entries(tokens)) {
     const isElsewhere = all.some((each) => each.endsWith(` ${digest}`) && each !== `${name} ${token} ${digest}`)
@@ -270,10 +325,20 @@ export function setUser(
   }
   const others = model.users.flatMap((each) => (each === known ? [] : each.accessKeys))
   if (others.some((id) => id in accessKeys)) return rejected('Precondition')
-  const former = known ?? { name, password: '', tokens: {}, accessKeys: [], rights: {}, denied: {}, quotas: {} }
+  const former = known ?? {
+    name,
+    password: '',
+    scram: '',
+    tokens: {},
+    accessKeys: [],
+    rights: {},
+    denied: {},
+    quotas: {},
+  }
   const user: ModelUser = {
     name,
     password: password === undefined ? former.password : (password ?? ''),
+    scram: scram ?? (password === undefined && scram === undefined ? former.scram : ''),
     tokens: withoutGaps({ ...former.tokens, ...tokens }),
     accessKeys: [...new Set([...former.accessKeys, ...Object.keys(accessKeys)])].filter(
       (id) => accessKeys[id] !== null,
@@ -287,6 +352,11 @@ export function setUser(
   else Object.assign(known, user)
   changed(model, name)
   return undefined
+}
+
+function listsOf({ rights, denied }: ModelUser) {
+  const names = ['publish', 'subscribe', 'respond', 'queues', 'read', 'write', 'configure'] as const
+  return names.map((name) => [rights[name] ?? [], denied[name] ?? []])
 }
 
 export function removeUser(
@@ -328,7 +398,7 @@ function changed(model: ModelState, user: string): void {
   for (const consumer of model.consumers) {
     const { id, session, queue } = consumer
     if (session.user !== user || !model.consumers.includes(consumer)) continue
-    if (mayUse(model, session, queue.name) && !cut.includes(queue)) continue
+    if (mayUse(model, session, 'read', queue.name) && !cut.includes(queue)) continue
     if (session.to !== undefined) {
       model.expected.push({ type: 'cancelled', to: session.to, consumer: id, reason: ANY_TEXT })
     }

@@ -18,7 +18,7 @@ import { firstPolicy } from './policies.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
-import { firstUsers } from './users.ts'
+import { dividedUser, firstUsers } from './users.ts'
 
 /** No visibility timeout ends together with these. */
 const LONG = { leaseMs: 2003, detachGraceMs: 103 }
@@ -127,6 +127,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...(random.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
   if (random.chance(0.4)) yield* beyondQuotas(model)
+  if (model.machineVersion >= 6 && random.chance(0.5)) yield* newSession(model, 'n1', 'ann', [dividedUser(random)])
 }
 
 /** The newest session declares two streams. One of them gets a batch now, which may be sealed, and another one after a long delay. */

@@ -1,8 +1,14 @@
 /** Users in random logs: the commands about them. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
+import {
+  type AccessKeyChanges,
+  type DeniedPatterns,
+  isFinePermission,
+  permissionsText,
+  type UserRights,
+} from '../../../wire/model/permissions.ts'
 import { QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
-import { ACCESS_KEYS, HASHES, WRAPPED_HASH } from '../model/users.ts'
+import { ACCESS_KEYS, HASHES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
@@ -12,20 +18,25 @@ const DIGESTS = ['1', '2', '3'].map((digit) => digit.repeat(64))
 const ALL: UserRights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true, admin: true }
 
 const rightValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][] } = {
-  publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y']],
+  publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y'], ['x*']],
   subscribe: [['#'], [], ['x.*'], ['x.#'], ['x..y']],
   respond: [['#'], [], ['x.y']],
   queues: [['#'], [], ['a', 'd', 'x'], ['b.*', 'e', 'meshmq.*']],
+  read: [['#'], [], ['a', 'x', '#stream:#'], ['b*', '#group:#', 'mesh*'], ['#new-stream:#']],
+  write: [['#'], [], ['d', 'x*'], ['a', 'b*', '#stream:#']],
+  configure: [['#'], [], ['a', 'd', '#new-stream:#'], ['b*', 'x*', '#stream:#', '#group:#']],
   observe: [true, false],
   manage: [true, false],
   admin: [true, false],
 }
 
-/** Without wildcards, which the model does not know here. */
+/** Names and prefixes of one word, since the model knows no other denied patterns. */
 const DENIED: readonly DeniedPatterns[] = [
   { queues: ['a'] },
   { publish: ['x.y'], subscribe: ['x.y'] },
   { queues: ['meshmq.dead-letters'], respond: ['x.y'] },
+  { read: ['a'], write: ['mesh*', '#stream:s'], configure: ['b*'] },
+  { read: [], write: [], configure: [] },
   { queues: [], publish: [], subscribe: [], respond: [] },
 ]
 
@@ -41,6 +52,15 @@ export const firstUsers: readonly ControlCommand[] = [
   },
 ]
 
+/** Divides the second user's `queues` into some of `read`, `write` and `configure`. Only machine version 6 accepts it. */
+export function dividedUser(random: Chooser): ControlCommand {
+  const lists = (['read', 'write', 'configure'] as const).map((right) => [
+    right,
+    random.oneOf(['#'], ...rightValues[right].slice(0, 4)),
+  ])
+  return { type: 'setUser', user: 'bob', rights: { queues: [], subscribe: ['#'], ...Object.fromEntries(lists) } }
+}
+
 export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' | 'removeUser' }>> = {
   setUser: ({ random, session }) => {
     // Users may change their own passwords, but nothing else.
@@ -49,6 +69,8 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
     return {
       user: isOwn ? session.user : random.pick(NAMES),
       password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, WRAPPED_HASH, null, 'no hash'),
+      scram: random.maybe(0.3, VERIFIERS, VERIFIERS, null, 'no verifiers'),
+      ifPermissions: random.maybe(0.1, permissionsText({ rights: ALL }), '[]'),
       tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
       accessKeys: random.maybe(0.4 * share, drawAccessKeys(random)),
       rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
@@ -66,7 +88,10 @@ function drawAccessKeys(random: Chooser): AccessKeyChanges {
 
 /** Changes some rights, and leaves the others. */
 function drawRights(random: Chooser): UserRights {
-  const rights = Object.entries(rightValues).map(([right, values]) => [right, random.maybe<unknown>(0.3, ...values)])
+  const rights = Object.entries(rightValues).map(([right, values]) => [
+    right,
+    random.maybe<unknown>(isFinePermission(right) ? 0.12 : 0.3, ...values),
+  ])
   return withoutUndefined(Object.fromEntries(rights))
 }
 

@@ -384,8 +384,17 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
 }
 
 function compareUsers(machine: Machine, model: Model): void {
-  const users = machine.users.all().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => {
-    return { name, password, tokens: Object.fromEntries(tokens), accessKeys: [...accessKeys], rights, denied, quotas }
+  const users = machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => {
+    return {
+      name,
+      password,
+      scram,
+      tokens: Object.fromEntries(tokens),
+      accessKeys: [...accessKeys],
+      rights,
+      denied,
+      quotas,
+    }
   })
   expectEqual(users, model.users)
   for (const { name } of users) expectEqual(machine.users.usage(name), usageOf(model, name))

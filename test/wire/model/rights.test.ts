@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import {
   covers,
-  includesPermission,
+  isAllowed,
   loginNameProblem,
   missingPermission,
   permissionProblem,
@@ -54,10 +54,10 @@ it('a pattern covers another one only if it matches all of its topics, and alway
 })
 
 it('operators and admins may observe, and no other right includes another one', () => {
-  expect(includesPermission({ manage: true }, 'observe')).toBe(true)
-  expect(includesPermission({ admin: true }, 'observe')).toBe(true)
-  expect(includesPermission({ admin: true }, 'manage')).toBe(false)
-  expect(includesPermission({ manage: true }, 'queues', 'jobs')).toBe(false)
+  expect(isAllowed({ rights: { manage: true } }, 'observe')).toBe(true)
+  expect(isAllowed({ rights: { admin: true } }, 'observe')).toBe(true)
+  expect(isAllowed({ rights: { admin: true } }, 'manage')).toBe(false)
+  expect(isAllowed({ rights: { manage: true } }, 'queues', 'jobs')).toBe(false)
 })
 
 it('errors name the right and the subject', () => {

@@ -1,18 +1,30 @@
 /**
- * Translates a user's RabbitMQ permissions. Where there is no equivalent, the result allows less: `queues` stands for
- * configure, write and read together, so a name gets `queues` only if all three expressions match it. In one case the
- * result allows more: `publish` for an exchange also allows the topic of the same name.
+ * Translates a user's RabbitMQ permissions by operation. RabbitMQ's configure, write and read become the permissions of
+ * the same names, but a purge and a binding need `configure` here. Each difference is reported, whether the result allows
+ * more or less. Names that all three expressions match get `queues`, which is shorter.
  */
 
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
-import { covers, overlaps } from '../../../../wire/model/permissions.ts'
+import {
+  covers,
+  type FinePermission,
+  finePermissions,
+  includesPattern,
+  overlaps,
+  permissionProblem,
+} from '../../../../wire/model/permissions.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
 import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
+const LITERAL = String.raw`(?:[\w:-]|\\[.:-])+`
+/** The regular expressions that mean nothing but one or more prefixes, such as `^shop-` and `^(a|b)_.*`. */
+const ONLY_PREFIXES = new RegExp(
+  String.raw`^\^(?:${LITERAL}|\((?:\?:)?${LITERAL}(?:\|${LITERAL})*\)(?:${LITERAL})?)(?:\.\*\$?)?$`,
+)
 
 /** What one permission allows in one virtual host. */
 interface Grant {
@@ -30,9 +42,11 @@ interface Grant {
   readonly isExact: boolean
 }
 
+type List = 'queues' | FinePermission | 'publish'
+
 export interface PatternPermissions {
-  readonly rights: Readonly<Record<'queues' | 'publish' | 'subscribe', string[]>>
-  readonly denied: Readonly<Record<'queues' | 'publish', string[]>>
+  readonly rights: Readonly<Record<List | 'subscribe', string[]>>
+  readonly denied: Readonly<Record<List, string[]>>
   /** Whether the user may use all queues of all virtual hosts. */
   readonly isUnrestricted: boolean
 }
@@ -46,15 +60,12 @@ export function translatePermissions(
   hosts: readonly Host[],
   prefixes: ReadonlySet<string>,
 ): PatternPermissions {
-  const all = hosts.flatMap((host) => grantsIn(host, user) ?? [])
-  const [queues, publish] = (['queues', 'publish'] as const).map((permission) =>
-    combine(
-      user,
-      permission,
-      all.map((each) => each[permission]),
-      prefixes,
-    ),
-  ) as [Combined, Combined]
+  const all = hosts.flatMap((host) => grantsIn(host, user, prefixes) ?? [])
+  const combined = (permission: List, deniedToo: readonly List[] = []) => {
+    const grantsOf = (list: List) => all.map((each) => each[list])
+    return combine(user, permission, grantsOf(permission), prefixes, deniedToo.flatMap(grantsOf))
+  }
+  const [queues, publish] = [combined('queues', finePermissions), combined('publish')]
   for (const { host, patterns, names } of all.map((each) => each.publish)) {
     const omit = (reason: string) => host.omit('permissions of', user, reason)
     const closed = publish.denied.filter((each) => each.endsWith('#'))
@@ -65,16 +76,37 @@ export function translatePermissions(
     }
   }
   const isUnrestricted = queues.allowed.includes('#') && queues.denied.length === 0
-  if (!isUnrestricted && queues.allowed.some((pattern) => covers(pattern, DEAD_LETTERS)))
-    queues.denied.push(DEAD_LETTERS)
+  const closeDeadLetters = ({ allowed, denied }: Combined) => {
+    if (!isUnrestricted && allowed.some((pattern) => covers(pattern, DEAD_LETTERS))) denied.push(DEAD_LETTERS)
+  }
+  closeDeadLetters(queues)
+  const [read, write, configure] = finePermissions.map((permission) => {
+    const own = combined(permission)
+    closeDeadLetters(own)
+    // `queues` includes `read`, and `write` for queues. It does not include deleting, or publishing to an exchange, which
+    // `publish` allows.
+    const isIncluded = (pattern: string) =>
+      permission !== 'configure' && queues.allowed.some((each) => includesPattern(each, pattern))
+    return {
+      allowed: own.allowed.filter((pattern) => !isIncluded(pattern)),
+      denied: own.denied.filter((pattern) => !queues.denied.includes(pattern)),
+    }
+  }) as [Combined, Combined, Combined]
+  const partOf = (part: keyof Combined) => ({
+    queues: queues[part],
+    read: read[part],
+    write: write[part],
+    configure: configure[part],
+    publish: publish[part],
+  })
   return {
-    rights: { queues: queues.allowed, publish: publish.allowed, subscribe: all.flatMap((each) => each.subscribe) },
-    denied: { queues: queues.denied, publish: publish.denied },
+    rights: { ...partOf('allowed'), subscribe: all.flatMap((each) => each.subscribe) },
+    denied: partOf('denied'),
     isUnrestricted,
   }
 }
 
-function grantsIn(host: Host, user: string) {
+function grantsIn(host: Host, user: string, prefixes: ReadonlySet<string>) {
   const permission = host.file.permissions.findLast((each) => each.user === user)
   if (permission === undefined) return undefined
   const omit = (reason: string) => host.omit('permissions of', user, reason)
@@ -86,27 +118,34 @@ function grantsIn(host: Host, user: string) {
     Expression,
   ]
   const exchanges = host.file.exchanges.map(({ name }) => name).filter(Boolean)
-  const names = [...host.file.queues.map(({ name }) => name), ...exchanges]
+  const queueNames = host.file.queues.map(({ name }) => name)
+  const names = [...queueNames, ...exchanges]
+  const grantOf = (expressions: readonly Expression[], allowed: readonly string[]) =>
+    grantFor(host, prefixes, expressions, allowed)
   // The built-in exchanges need only write and read, since nobody can configure them.
   const usable = read.filter(write.filter([...configure.filter(names), ...BUILT_IN]))
   const writable = write.filter([...exchanges, ...BUILT_IN])
-  let queues = grantOf(host, [configure, write, read], usable)
-  let publish = grantOf(host, [write], writable)
+  let queues = grantOf([configure, write, read], usable)
+  let publish = grantOf([write], writable)
+  // With write for the default exchange, RabbitMQ lets a user send to every queue.
+  const sendsToAll = write.filter(['amq.default']).length > 0
+  const sendable = sendsToAll ? queueNames.filter((name) => !exchanges.includes(name)) : []
+  const fine = {
+    read: grantOf([read], read.filter([...names, ...BUILT_IN])),
+    write: grantOf([write], [...write.filter([...names, ...BUILT_IN]), ...sendable]),
+    configure: grantOf([configure], configure.filter(names)),
+  }
   for (const { source } of new Set([configure, write, read].filter((each) => !each.isUsable))) {
     omit(`'${source}' cannot be evaluated, and allows nothing`)
   }
-  const used = new Set(usable)
-  const partial = [...read.filter(names), ...(writable.length > 0 ? [] : write.filter(names))].filter(
-    (name) => !used.has(name),
+  reportDifferences(
+    fine,
+    queueNames.map((name) => host.namespace.fullName(name)),
+    sendsToAll,
+    omit,
   )
-  if (partial.length > 0) {
-    omit(`it cannot consume from or bind ${listed(partial)}: 'queues' would allow configure, write and read together`)
-  }
-  if (write.filter(['amq.default']).length > 0 && !queues.patterns.includes(host.fullPattern('#')!)) {
-    omit("through the default exchange it can send only to the queues for which it has 'queues'")
-  }
-  if (configure.filter(['amq.gen-a']).length > 0 && !allows(queues, 'amq.gen-a')) {
-    omit(`it cannot declare server-named queues, which needs 'queues' for ${host.fullPattern('amq.#')}`)
+  if (configure.filter(['amq.gen-a']).length > 0 && !allows(fine.configure, host.namespace.fullName('amq.gen-a'))) {
+    omit(`it cannot declare server-named queues, which needs 'configure' for ${host.fullPattern('amq.gen*')}`)
   }
   // The routing keys with which the user may publish to and bind from the exchange `amq.topic` of the host `/`.
   const keys = {
@@ -132,21 +171,67 @@ function grantsIn(host: Host, user: string) {
       )
     }
   }
-  if (host.prefix !== undefined) return { queues, publish, subscribe: [] }
+  if (host.prefix !== undefined) return { ...fine, queues, publish, subscribe: [] }
   // A subscription needs no permission for a queue, whereas a RabbitMQ user needs a queue to bind. So only a user who
   // may use some queue gets `subscribe`.
   const subscribe = queues.patterns.length + queues.names.length > 0 ? keys.read : []
-  return { queues, publish: withinKeys(publish, keys.write, omit), subscribe }
+  return { ...fine, queues, publish: withinKeys(publish, keys.write, omit), subscribe }
 }
 
-function grantOf(host: Host, expressions: readonly Expression[], names: readonly string[]): Grant {
-  const lists = expressions.map(({ patterns }) => patterns)
-  const local = lists.reduce(intersect)
+/** Reports the operations for which RabbitMQ needs other permissions than meshmq. `queues` are those of the file. */
+function reportDifferences(
+  { read, write, configure }: Readonly<Record<FinePermission, Grant>>,
+  queues: readonly string[],
+  sendsToAll: boolean,
+  omit: (reason: string) => void,
+): void {
+  /** The queues and patterns that `grant` has, and `other` lacks. */
+  const beyond = (grant: Grant, other?: Grant) => [
+    ...queues.filter((name) => allows(grant, name) && !(other && allows(other, name))),
+    ...grant.patterns.filter((pattern) => !other?.patterns.some((each) => includesPattern(each, pattern))),
+  ]
+  const report = (names: readonly string[], text: (list: string) => string) =>
+    names.length > 0 && omit(text(listed(names)))
+  report(beyond(read, configure), (list) => `it cannot purge ${list}, which needs 'configure'`)
+  report(beyond(write, configure), (list) => `it cannot bind ${list}, which needs 'configure'`)
+  report(beyond(configure, read), (list) => `'configure' also allows purging ${list}, for which RabbitMQ needs read`)
+  report(
+    beyond(configure, write),
+    (list) => `'configure' also allows unbinding ${list}, for which RabbitMQ needs write`,
+  )
+  if (!sendsToAll)
+    report(beyond(write), (list) => `'write' also allows sending to ${list} through the default exchange`)
+  else if (!write.patterns.includes(write.host.fullPattern('#')!)) {
+    omit("through the default exchange it can send only to the file's queues, and to those that its patterns match")
+  }
+}
+
+function grantFor(
+  host: Host,
+  prefixes: ReadonlySet<string>,
+  expressions: readonly Expression[],
+  names: readonly string[],
+): Grant {
+  // An expression for a prefix, such as `^shop-`, has the word pattern `shop-.#`, which the prefix pattern `shop-*` can
+  // replace. In `/`, a prefix of one word must not match the names of another virtual host.
+  const asPrefix = (pattern: string) => {
+    const stem = /^([^*#%]+)\.#$/.exec(pattern)?.[1]
+    const isForeign = host.prefix === undefined && [...prefixes].some((prefix) => prefix.startsWith(stem ?? ''))
+    return stem === undefined || isForeign ? pattern : `${stem}*`
+  }
+  const converted = expressions.map(({ source, isExact, patterns: words }) => {
+    const patterns = words.map(asPrefix)
+    return {
+      patterns,
+      isExact: isExact || (ONLY_PREFIXES.test(source) && patterns.every((each) => each.endsWith('*'))),
+    }
+  })
+  const local = converted.map(({ patterns }) => patterns).reduce(intersect)
   const patterns = local.flatMap((pattern) => host.fullPattern(pattern) ?? [])
   // The grant is exact if one of the regular expressions was converted to patterns without loss, and the intersection
   // with the other expressions has kept all of those patterns.
-  const isWhole = (each: Expression) => each.isExact && each.patterns.every((pattern) => local.includes(pattern))
-  const isExact = patterns.length === local.length && expressions.some(isWhole)
+  const isWhole = converted.some((each) => each.isExact && each.patterns.every((pattern) => local.includes(pattern)))
+  const isExact = patterns.length === local.length && isWhole
   return { host, patterns, names: names.map((name) => host.namespace.fullName(name)), denied: [], isExact }
 }
 
@@ -156,7 +241,7 @@ function grantOf(host: Host, expressions: readonly Expression[], names: readonly
  */
 function withinKeys(publish: Grant, keys: readonly string[], omit: (reason: string) => void): Grant {
   const patterns = intersect(publish.patterns, keys)
-  const isLost = (key: string) => !patterns.some((pattern) => covers(pattern, key))
+  const isLost = (key: string) => !patterns.some((pattern) => includesPattern(pattern, key))
   if (keys.some(isLost)) omit(`on amq.topic it can publish only with the routing keys ${listed(patterns)}`)
   const bound = publish.host.file.bindings.filter(({ source }) => source === TOPICS_EXCHANGE)
   const reachesQueues = (name: string) =>
@@ -179,22 +264,33 @@ interface Combined {
 
 /**
  * Merges a user's grants of one permission in all virtual hosts. A wildcard that is granted in `/` would also match the
- * names in other virtual hosts, so those that the user may not use are denied.
+ * names in other virtual hosts, so those that the user may not use are denied. Such a denial would also block the
+ * grants `affected`.
  */
-function combine(user: string, permission: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
+function combine(
+  user: string,
+  permission: List,
+  grants: readonly Grant[],
+  prefixes: ReadonlySet<string>,
+  affected: readonly Grant[],
+): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))
   // A denied pattern overrides every allowed one, so a virtual host that the user may partly use cannot be denied.
   const isPartial = ({ host, patterns, names }: Grant) =>
     host.prefix !== undefined && closed.includes(allOf(host.prefix)) && patterns.length + names.length > 0
-  const canDeny = !grants.some(isPartial) && closed.length < limits.permissionPatternsMax
+  const canDeny = ![...grants, ...affected].some(isPartial) && closed.length < limits.permissionPatternsMax
   const allowed: string[] = []
   for (const grant of grants) {
     const omit = (reason: string) => grant.host.omit('permissions of', user, reason)
-    const patterns = grant.patterns.filter((each) => (canDeny || !beginsWithWildcard(each)) && !patternProblem(each))
+    const patterns = grant.patterns.filter(
+      (each) => (canDeny || !beginsWithWildcard(each)) && !permissionProblem(permission, [each]),
+    )
     const names = grant.names.filter((name) => !patterns.some((each) => covers(each, name)) && !patternProblem(name))
     const wanted = [...new Set([...patterns, ...names])]
     const excess = wanted.splice(limits.permissionPatternsMax - allowed.length)
     allowed.push(...wanted)
+    // Whatever `queues` lacks is in the lists of `read`, `write` and `configure`.
+    if (permission === 'queues') continue
     if (excess.length > 0)
       omit(`'${permission}' lacks ${listed(excess)}: it has ${limits.permissionPatternsMax} patterns already`)
     if (!grant.isExact || patterns.length < grant.patterns.length) {
@@ -208,14 +304,14 @@ function combine(user: string, permission: string, grants: readonly Grant[], pre
   return { allowed, denied: [...others, ...grants.flatMap(({ denied }) => denied)] }
 }
 
-function allows({ host, patterns }: Grant, name: string): boolean {
-  return patterns.some((pattern) => covers(pattern, host.namespace.fullName(name)))
+function allows({ patterns, names }: Grant, fullName: string): boolean {
+  return names.includes(fullName) || patterns.some((pattern) => covers(pattern, fullName))
 }
 
 /** Returns patterns that match only what both lists match. */
 function intersect(first: readonly string[], second: readonly string[]): string[] {
   const within = (some: readonly string[], others: readonly string[]) =>
-    some.filter((pattern) => others.some((other) => covers(other, pattern)))
+    some.filter((pattern) => others.some((other) => includesPattern(other, pattern)))
   return [...new Set([...within(first, second), ...within(second, first)])]
 }
 

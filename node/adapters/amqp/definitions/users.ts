@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
 import {
   covers,
+  finePermissions,
   isAllowed,
   loginNameProblem,
   overlaps,
@@ -17,13 +18,13 @@ import { quotaProblem } from '../../../../wire/model/quotas.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'
-import { beginsWithWildcard, DEAD_LETTERS, type Host, type Omission } from './host.ts'
+import { DEAD_LETTERS, type Host, type Omission } from './host.ts'
 import { type PatternPermissions, translatePermissions } from './permissions.ts'
 
 type User = NonNullable<Definitions['users']>[number]
 
 const DIGEST_BYTES = { sha256: 32, sha512: 64 } as const
-const PERMISSIONS = ['queues', 'publish', 'subscribe'] as const
+const PERMISSIONS = [...finePermissions, 'publish', 'subscribe'] as const
 /** The supported user tags. `management` needs no permission, since every user may log in to the dashboard. */
 const KNOWN_TAGS = ['administrator', 'monitoring', 'management']
 
@@ -83,11 +84,6 @@ async function newUser(user: FileUser, permissions: PatternPermissions, omit: (r
   const isAdmin = user.tags.includes('administrator')
   const manage = isAdmin && permissions.isUnrestricted
   for (const tag of user.tags) if (!KNOWN_TAGS.includes(tag)) omit(`the tag '${tag}' has no equivalent`)
-  if (!manage && permissions.rights.queues.length > 0) {
-    omit(
-      "it cannot delete queues other than its exclusive ones: 'manage' would allow that for all queues of the cluster",
-    )
-  }
   let quotas: User['quotas']
   for (const [limit, value] of Object.entries(user.limits)) {
     if (Number(value) < 0) continue
@@ -148,25 +144,30 @@ function changesForNewHosts(
   }
   const changed = { rights: { ...rights }, denied: { ...denied } }
   const isNew = (pattern: string) => pattern.includes('.') && newPrefixes.includes(pattern.split('.')[0]!)
-  for (const permission of ['queues', 'publish'] as const) {
-    const [own = [], added] = [rights[permission], wanted.rights[permission].filter(isNew)]
-    const reaches = (all: string) =>
-      own.some((each) => beginsWithWildcard(each) || (isNew(each) && overlaps(each, all)))
-    const closed = newPrefixes.map(allOf).filter((all) => !added.includes(all) && reaches(all))
+  const addNew = (
+    part: 'rights' | 'denied',
+    list: keyof PatternPermissions['denied'],
+    more: readonly string[] = [],
+  ) => {
+    const added = wanted[part][list].filter((each) => isNew(each) && (part === 'rights' || !each.endsWith('#')))
+    changed[part][list] = [...new Set([...(changed[part][list] ?? []), ...more, ...added])]
+  }
+  for (const permission of [...finePermissions, 'publish'] as const) {
+    // `queues` grants the three permissions into which it is divided, and a denial of one of them restricts it too.
+    const lists = permission === 'publish' ? [permission] : (['queues', permission] as const)
+    const own = lists.flatMap((list) => rights[list] ?? [])
+    const added = lists.flatMap((list) => wanted.rights[list]).filter(isNew)
+    const closed = newPrefixes
+      .map(allOf)
+      .filter((all) => !added.includes(all) && own.some((each) => overlaps(each, all)))
     if (added.some((pattern) => closed.some((all) => covers(all, pattern)))) {
       omit(`it gets no '${permission}' for a part of a new virtual host, since its wildcards would cover the rest`)
     }
-    const deadLetters = permission === 'queues' && closed.length > 0 ? [DEAD_LETTERS] : []
-    changed.rights[permission] = [...new Set([...own, ...added])]
-    changed.denied[permission] = [
-      ...new Set([
-        ...(denied[permission] ?? []),
-        ...closed,
-        ...deadLetters,
-        ...wanted.denied[permission].filter((each) => isNew(each) && !each.endsWith('#')),
-      ]),
-    ]
+    addNew('rights', permission)
+    addNew('denied', permission, permission !== 'publish' && closed.length > 0 ? [...closed, DEAD_LETTERS] : closed)
   }
+  addNew('rights', 'queues')
+  addNew('denied', 'queues')
   return { user: known.user, rights: withoutEmpty(changed.rights), denied: withoutEmpty(changed.denied) }
 }
 

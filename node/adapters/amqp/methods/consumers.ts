@@ -231,16 +231,14 @@ export class Consumers {
   }
 
   /**
-   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden queue it returns
+   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden name it returns
    * empty settings, so that the attempt to consume reaches the cluster, which rejects and audits it.
    */
   async #awaitSettings(queue: string): Promise<QueueSettings | StreamCounts> {
     const name = this.#context.host.fullName(queue)
-    if (this.#services.publicFacts.kindOf(name) !== 'queue') return await this.#awaitQueue(queue)
-    // The queue exists but is hidden from the user. Catch up, since the user may just have got the permission through
-    // another node.
-    await this.#services.cluster.catchUp()
-    return this.#view.queueInfo(name) ?? {}
+    // Catch up before refusing, since the user may just have got the permission through another node.
+    if (!this.#view.may('see', name)) await this.#services.cluster.catchUp()
+    return this.#view.may('see', name) ? await this.#awaitQueue(queue) : {}
   }
 
   /**

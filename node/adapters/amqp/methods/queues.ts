@@ -178,7 +178,7 @@ export class Queues {
   async #join(name: string, wanted: QueueSettings): Promise<void> {
     const current = this.#publicFacts.version >= SHARING_VERSION ? this.#declared(name) : undefined
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
-    await joinQueue(this.#raw, Protocol.amqp, name, chosenSettings(current, wanted))
+    await joinQueue(this.#raw, this.#view, Protocol.amqp, name, chosenSettings(current, wanted))
   }
 
   async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {

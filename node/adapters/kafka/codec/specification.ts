@@ -903,6 +903,124 @@ export const apis = {
       },
     ],
   },
+  DescribeAcls: {
+    key: 29,
+    from: 1,
+    to: 3,
+    flexibleFrom: 2,
+    request: [
+      { name: 'resourceTypeFilter', type: 'int8' },
+      { name: 'resourceNameFilter', nullableFrom: 0, type: 'string' },
+      { name: 'patternTypeFilter', initial: 3, type: 'int8' },
+      { name: 'principalFilter', nullableFrom: 0, type: 'string' },
+      { name: 'hostFilter', nullableFrom: 0, type: 'string' },
+      { name: 'operation', type: 'int8' },
+      { name: 'permissionType', type: 'int8' },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'errorCode', type: 'int16' },
+      { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+      {
+        name: 'resources',
+        isArray: true,
+        type: [
+          { name: 'resourceType', type: 'int8' },
+          { name: 'resourceName', type: 'string' },
+          { name: 'patternType', initial: 3, type: 'int8' },
+          {
+            name: 'acls',
+            isArray: true,
+            type: [
+              { name: 'principal', type: 'string' },
+              { name: 'host', type: 'string' },
+              { name: 'operation', type: 'int8' },
+              { name: 'permissionType', type: 'int8' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  CreateAcls: {
+    key: 30,
+    from: 1,
+    to: 3,
+    flexibleFrom: 2,
+    request: [
+      {
+        name: 'creations',
+        isArray: true,
+        type: [
+          { name: 'resourceType', type: 'int8' },
+          { name: 'resourceName', type: 'string' },
+          { name: 'resourcePatternType', initial: 3, type: 'int8' },
+          { name: 'principal', type: 'string' },
+          { name: 'host', type: 'string' },
+          { name: 'operation', type: 'int8' },
+          { name: 'permissionType', type: 'int8' },
+        ],
+      },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      {
+        name: 'results',
+        isArray: true,
+        type: [
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+        ],
+      },
+    ],
+  },
+  DeleteAcls: {
+    key: 31,
+    from: 1,
+    to: 3,
+    flexibleFrom: 2,
+    request: [
+      {
+        name: 'filters',
+        isArray: true,
+        type: [
+          { name: 'resourceTypeFilter', type: 'int8' },
+          { name: 'resourceNameFilter', nullableFrom: 0, type: 'string' },
+          { name: 'patternTypeFilter', initial: 3, type: 'int8' },
+          { name: 'principalFilter', nullableFrom: 0, type: 'string' },
+          { name: 'hostFilter', nullableFrom: 0, type: 'string' },
+          { name: 'operation', type: 'int8' },
+          { name: 'permissionType', type: 'int8' },
+        ],
+      },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      {
+        name: 'filterResults',
+        isArray: true,
+        type: [
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+          {
+            name: 'matchingAcls',
+            isArray: true,
+            type: [
+              { name: 'errorCode', type: 'int16' },
+              { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+              { name: 'resourceType', type: 'int8' },
+              { name: 'resourceName', type: 'string' },
+              { name: 'patternType', initial: 3, type: 'int8' },
+              { name: 'principal', type: 'string' },
+              { name: 'host', type: 'string' },
+              { name: 'operation', type: 'int8' },
+              { name: 'permissionType', type: 'int8' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
   DescribeConfigs: {
     key: 32,
     from: 1,

@@ -1,10 +1,10 @@
-/** ListGroups, DescribeGroups and DeleteGroups. A user sees only the groups that its permission `queues` covers. */
+/** ListGroups, DescribeGroups and DeleteGroups. A user sees only the groups that it may read or configure. */
 import type { ConsumerGroupState, KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
+import { bitsOf, Operation } from '../acl-operations.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
 import type { Handler } from '../request-context.ts'
-import { bitsOf, Operation } from '../topics/metadata.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
 import { metadataOf } from './members.ts'
 
@@ -14,7 +14,6 @@ const stateNames: Readonly<Record<ConsumerGroupState, string>> = {
   syncing: 'CompletingRebalance',
   stable: 'Stable',
 }
-const GROUP_OPERATIONS = bitsOf([Operation.read, Operation.delete, Operation.describe])
 
 /**
  * Clients query every broker, and not all of them remove duplicates. So a node lists only the groups that are coordinated
@@ -35,9 +34,11 @@ export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
   }, groupErrors)
 
 export const describeGroups: Handler<'DescribeGroups'> = async (request, context) => {
-  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined
   const describe = async (groupId: string) => {
     const group = groupNameOf(groupId) === undefined ? undefined : await currentGroup(context, groupId)
+    const deletes = context.may('configure group', groupNameOf(groupId)) ? [Operation.delete] : []
+    const operations = bitsOf([Operation.read, Operation.describe, ...deletes])
+    const authorizedOperations = request.includeAuthorizedOperations ? operations : undefined
     return { ...(group === undefined ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
   }
   const described = [...new Set(request.groups)].map(async (groupId) => {
@@ -50,7 +51,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
   const errors = { ...groupErrors, NotFound: Code.groupIdNotFound, Precondition: Code.nonEmptyGroup }
   const remove = async (groupId: string) => {
     // Send a command only for a group that exists. This bounds the number of commands that one request can cause.
-    const group = await currentGroup(context, groupId, Code.groupIdNotFound)
+    const group = await currentGroup(context, groupId, 'configure', Code.groupIdNotFound)
     if (group === undefined) throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
     await send(context, { type: 'deleteConsumerGroup', group: group.name })
   }

@@ -7,7 +7,7 @@ import type { KafkaGroupView, MemberIdentity } from '../../../../wire/model/cons
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
-import { auditRejection } from '../reporting.ts'
+import { refusal } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
 /**
@@ -36,13 +36,20 @@ export function groupNameOf(id: string): string | undefined {
   return queueNameProblem(name) === undefined ? name : undefined
 }
 
-/** Returns the name of the group. Throws KafkaError unless the id is valid, and the user may use it. */
-export function permittedGroup(context: RequestContext, id: string, invalid: Code = Code.invalidGroupId): string {
+/** Using a group needs `read`. Deleting it or its offsets needs `configure`. */
+type GroupPermission = 'read' | 'configure'
+
+/** Returns the name of the group. Throws KafkaError unless the id is valid, and the user has the permission for it. */
+export function permittedGroup(
+  context: RequestContext,
+  id: string,
+  permission: GroupPermission = 'read',
+  invalid: Code = Code.invalidGroupId,
+): string {
   const name = groupNameOf(id)
   if (name === undefined) throw new KafkaError(invalid, `the id of a group has 1 to ${limits.nameBytesMax} bytes`)
-  if (context.view.allows('consumerGroup', name)) return name
-  auditRejection(context, name, 'Forbidden')
-  throw new KafkaError(Code.groupAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
+  if (context.may(permission === 'read' ? 'read group' : 'configure group', name)) return name
+  throw refusal(context, Code.groupAuthorizationFailed, permission, name)
 }
 
 /**
@@ -53,11 +60,12 @@ export function permittedGroup(context: RequestContext, id: string, invalid: Cod
 export async function currentGroup(
   context: RequestContext,
   id: string,
+  permission?: GroupPermission,
   invalid?: Code,
 ): Promise<KafkaGroupView | undefined> {
-  permittedGroup(context, id, invalid)
+  permittedGroup(context, id, permission, invalid)
   await context.catchUp()
-  return context.view.consumerGroup(permittedGroup(context, id, invalid))
+  return context.view.consumerGroup(permittedGroup(context, id, permission, invalid))
 }
 
 /** Returns the group and member that a request names. Throws KafkaError if the group id is invalid or forbidden. */

@@ -106,11 +106,11 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
 export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
   attempt(
     async () => {
-      const name = permittedGroup(context, request.groupId)
+      const name = permittedGroup(context, request.groupId, 'configure')
       await context.catchUp()
       const found = await findAll(context, request.topics)
       // The group would look missing to a user who has lost the permission during these waits.
-      const group = context.view.consumerGroup(permittedGroup(context, request.groupId))
+      const group = context.view.consumerGroup(permittedGroup(context, request.groupId, 'configure'))
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')
         throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
@@ -144,12 +144,19 @@ function rejectionOf(requested: {
   return Number.isSafeInteger(requested.committedOffset) ? undefined : Code.offsetOutOfRange
 }
 
+/** Looks up the partitions of a request. A partition whose stream fails the test `may` gets an authorization error. */
 export function findAll<Requested extends { readonly partitionIndex: number }>(
   context: RequestContext,
   topics: readonly Topic<Requested>[],
+  may = (stream: string) => context.may('read stream', stream),
 ): Promise<Topic<Found<Requested>>[]> {
   const find = async (topic: string, requested: Requested): Promise<Found<Requested>> => {
-    const named = async () => ({ stream: (await findStream(context, topic, requested.partitionIndex)).name })
+    const named = async () => {
+      const { name } = await findStream(context, topic, requested.partitionIndex)
+      if (may(name)) return { stream: name }
+      auditRejection(context, name, 'Forbidden')
+      return { errorCode: Code.topicAuthorizationFailed }
+    }
     return { ...requested, ...(await attempt(named, groupErrors)) }
   }
   return Promise.all(
@@ -178,11 +185,11 @@ function committedOf(
   }
   for (const [stream, partitions] of (requested === null && group?.offsets) || []) {
     const topic = topicOf(stream)
-    if (topic !== undefined && view.allows('streamMetadata', stream)) wanted.set(topic, new Set(partitions.keys()))
+    if (topic !== undefined && view.may('read stream', stream)) wanted.set(topic, new Set(partitions.keys()))
   }
   return [...wanted].map(([name, numbers]) => {
     const stream = streamNameOf(name)
-    const isForbidden = stream !== undefined && !view.allows('streamMetadata', stream)
+    const isForbidden = stream !== undefined && !view.may('read stream', stream)
     const offsets = stream === undefined || isForbidden ? undefined : group?.offsets.get(stream)
     const errorCode: Code = isForbidden ? Code.topicAuthorizationFailed : Code.none
     const partitions = [...numbers].map((partitionIndex) => {

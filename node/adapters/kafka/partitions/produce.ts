@@ -15,7 +15,7 @@ import { attempt, Code, KafkaError, ProtocolError, type Translation } from '../e
 import { BatchReader, recordsIn } from '../records/batch-reader.ts'
 import { errorCodeOf } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { knownStream, streamNameOf } from '../topics/names.ts'
+import { knownStream, mayProduce, streamNameOf } from '../topics/names.ts'
 import { type Configs, configOf, storedConfigs } from '../topics/settings.ts'
 
 const TIMEOUT_MS = 30_000
@@ -106,9 +106,9 @@ export const produce: Handler<'Produce'> = async (request, context) => {
  * Returns the Kafka error codes for a Produce to this topic. If the user may publish to the topic, a Forbidden error
  * can only mean that the transactional id belongs to another user.
  */
-function errorsOf({ may }: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
+function errorsOf(context: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
   const name = transactionalId === null ? undefined : streamNameOf(topic)
-  if (name === undefined || !may('publish', name)) return translation
+  if (name === undefined || !mayProduce(context, name)) return translation
   return { ...translation, Forbidden: Code.transactionalIdAuthorizationFailed }
 }
 

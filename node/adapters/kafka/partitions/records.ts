@@ -6,8 +6,8 @@ import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/st
 import type { KafkaRecord } from '../../../record-batches/format.ts'
 import { Code, KafkaError, type Translation } from '../errors.ts'
 import { recordOf } from '../records/message.ts'
+import { refusal } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
-import { checkVisible } from '../topics/names.ts'
 
 export const READ_COMMITTED = 1
 
@@ -24,9 +24,9 @@ export const readErrors: Translation = {
 
 /** Returns the partition's current offsets. Throws KafkaError if the stream or the permission for it is gone by now. */
 export function offsetsOf(context: RequestContext, { name, id }: StreamMetadata, partition: number): PartitionOffsets {
-  const found = context.view.partition(name, partition)
+  const found = context.view.readablePartition(name, partition)
   if (found?.streamId === id) return found.offsets
-  checkVisible(context, name)
+  if (!context.may('read stream', name)) throw refusal(context, Code.topicAuthorizationFailed, 'read', name)
   throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')
 }
 

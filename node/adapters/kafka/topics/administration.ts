@@ -31,13 +31,16 @@ export type CreateTopic = (
  * Returns the function that creates topics for one request. To bound the request's work, that function rejects after
  * `limits.partitionsMax` calls.
  */
-export function topicCreator({ raw, host }: RequestContext): CreateTopic {
+export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
-    await raw.command({ ...declarationOf(name, configs), partitions, mustBeNew: true, validateOnly })
+    // The binding to the topic's own name needs `subscribe`, which no Kafka ACL grants. With `configure`, a user
+    // may create the topic without it. `queues` has always needed both.
+    const unbound = !may('subscribe', name) && !may('queues', name) && { bind: [] }
+    await raw.command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })
   }
 }
 
@@ -56,7 +59,8 @@ function declarationOf(stream: string, configs: Configs) {
  * binding that Kafka's creation would have added.
  */
 export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
-  if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name)) return
+  if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name) || !may('configure stream', name))
+    return
   // Failing to add the binding is ignored, since a consumer needs metadata even without a quorum. The next request
   // tries again.
   await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
@@ -67,12 +71,12 @@ export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: s
  * have.
  */
 async function joinTopic(
-  { view, raw }: RequestContext,
+  { view, raw, may }: RequestContext,
   name: string,
   topic: Request<'CreateTopics'>['topics'][number],
 ): Promise<void> {
   const stream = view.streamMetadata(name)
-  if (stream?.protocol === undefined || stream.protocol === Protocol.kafka) return
+  if (stream?.protocol === undefined || stream.protocol === Protocol.kafka || !may('configure stream', name)) return
   const partitions = partitionsOf(topic) ?? 1
   await raw.command({ ...declarationOf(name, checkedConfigs(topic.configs)), ifAbsent: true })
   // Add partitions only to a stream that never had a message. Otherwise the order within each key would break.

@@ -1,25 +1,15 @@
 /** Metadata, DescribeCluster and FindCoordinator: the brokers, the topics, and where clients should send their requests. */
+
 import { MeshError } from '../../../../wire/errors.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
+import { bitsOf, Operation } from '../acl-operations.ts'
 import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
-import { checkVisible, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
+import { checkVisible, mayProduce, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
-/** The operations of Kafka's ACLs, with their bit positions in `authorizedOperations`. */
-export const Operation = {
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-  configs: 10,
-  alterConfigs: 11,
-  idempotentWrite: 12,
-}
 const GROUP_KEY = 0
 const TRANSACTION_KEY = 1
 const BROKER_ENDPOINTS = 1
@@ -158,17 +148,22 @@ function partitionsOf(
   })
 }
 
-function topicOperations({ may }: RequestContext, { name }: StreamMetadata): number {
+function topicOperations(context: RequestContext, { name }: StreamMetadata): number {
+  const { may } = context
   const { read, write, create, alter, describe, configs, alterConfigs } = Operation
-  const more = [...(may('publish', name) ? [write] : []), ...(may('manage') ? [Operation.delete] : [])]
-  return bitsOf([read, create, alter, describe, configs, alterConfigs, ...more])
+  return bitsOf([
+    describe,
+    configs,
+    ...(may('read stream', name) ? [read] : []),
+    ...(mayProduce(context, name) ? [write] : []),
+    ...(may('configure new-stream', name) ? [create] : []),
+    ...(may('configure stream', name) || may('manage') ? [alter, alterConfigs] : []),
+    ...(may('delete stream', name) || may('manage') ? [Operation.delete] : []),
+  ])
 }
 
 function clusterOperations({ may }: RequestContext): number {
   const { create, describe, configs, idempotentWrite } = Operation
-  return bitsOf([describe, configs, idempotentWrite, ...(may('queues', '#') ? [create] : [])])
-}
-
-export function bitsOf(operations: readonly number[]): number {
-  return operations.reduce((bits, operation) => bits | (1 << operation), 0)
+  const more = [...(may('write') ? [idempotentWrite] : []), ...(may('configure new-stream', '#') ? [create] : [])]
+  return bitsOf([describe, configs, ...more])
 }

@@ -4,9 +4,11 @@
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
+import type { Need } from '../../../../wire/model/permissions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
+import type { ApiName } from '../codec/types.ts'
 import { Code, KafkaError } from '../errors.ts'
-import { auditRejection } from '../reporting.ts'
+import { refusal } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
 const TOPIC = /^(?!\.\.?$)[\w.-]{1,249}$/
@@ -41,13 +43,28 @@ export function permittedName(
   return name
 }
 
-/**
- * Throws KafkaError, and audits the rejection, if the user lacks the permission `queues` for the stream of this name.
- */
+/** The permission that an error names if the user may not even see the topic. The cluster checks it for other users. */
+const neededBy: Partial<Record<ApiName, Need>> = {
+  Produce: 'write',
+  Fetch: 'read',
+  ListOffsets: 'read',
+  CreateTopics: 'configure',
+  CreatePartitions: 'configure',
+  DeleteTopics: 'configure',
+  DeleteRecords: 'configure',
+  AlterConfigs: 'configure',
+  IncrementalAlterConfigs: 'configure',
+}
+
+/** Throws KafkaError, and audits the rejection, if the user has no permission at all for the stream of this name. */
 export function checkVisible(context: RequestContext, name: string): void {
   if (context.view.allows('streamMetadata', name)) return
-  auditRejection(context, name, 'Forbidden')
-  throw new KafkaError(Code.topicAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
+  throw refusal(context, Code.topicAuthorizationFailed, neededBy[context.api] ?? 'see', name)
+}
+
+/** Whether the user may append to the stream under its own name: with `write`, or with `queues` and `publish`. */
+export function mayProduce({ may }: RequestContext, name: string): boolean {
+  return may('write stream', name) && may('publishTo stream', name)
 }
 
 /** Returns the stream, if the replica has it with this partition and the user may use it. */

@@ -1,4 +1,5 @@
 /** Helpers for commands such as GET, TTL and XLEN, which build their reply from the `describe` operation. */
+import type { OperationFields } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
 import type { Reply } from '../codec/replies.ts'
@@ -6,30 +7,36 @@ import type { PlannedCommand } from '../command.ts'
 import { succeeded, wrongType } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 
+type Fields = OperationFields['describe']
+
 export function describing(
   reply: (key: KeyDescription, reads: Reads, args: Args) => Reply | Promise<Reply>,
   arity = 2,
+  fields: Fields = {},
 ): PlannedCommand {
   return {
     arity,
     keys: [1, 1],
     flags: ['readonly'],
     plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]), ...fields })
       return () => reply(succeeded(result()), plan.reads, args)
     },
   }
 }
 
 /** Defines a command whose arguments are all keys. */
-export function describingAll(reply: (keys: KeyDescription[], reads: Reads) => Reply | Promise<Reply>): PlannedCommand {
+export function describingAll(
+  reply: (keys: KeyDescription[], reads: Reads) => Reply | Promise<Reply>,
+  fields: Fields = {},
+): PlannedCommand {
   return {
     arity: -2,
     keys: [1, -1],
     flags: ['readonly'],
     plan(plan, args) {
       const names = args.slice(1).map((key) => plan.name(key))
-      const results = names.map((name) => plan.add({ type: 'describe', name }))
+      const results = names.map((name) => plan.add({ type: 'describe', name, ...fields }))
       return () =>
         reply(
           results.map((result) => succeeded(result())),

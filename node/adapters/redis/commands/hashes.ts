@@ -86,7 +86,7 @@ export const hashCommands: Commands = {
     ...sharedWriting,
     async plan(plan, [, key, field, increment]) {
       const [by, name] = [int64(increment!), plan.name(key)]
-      const hash = checkedHash(await plan.current(name))
+      const hash = checkedHash(await plan.current(name, true))
       const old = fieldValue(hash, field!)
       const sum = checkedSum(old === null ? 0n : int64(old, notAnIntegerField), by)
       hash.set(textOf(field!), [field!, Buffer.from(String(sum))])

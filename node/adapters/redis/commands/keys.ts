@@ -134,8 +134,8 @@ const deletion: PlannedCommand = {
 export const keyCommands: Commands = {
   DEL: deletion,
   UNLINK: deletion,
-  EXISTS: describingAll((keys) => keys.filter(exists).length),
-  TYPE: describing(async (key, reads) => new Status(await typeOf(reads, key))),
+  EXISTS: describingAll((keys) => keys.filter(exists).length, { isExistenceOnly: true }),
+  TYPE: describing(async (key, reads) => new Status(await typeOf(reads, key)), 2, { isExistenceOnly: true }),
   TTL: ttl(1000),
   PTTL: ttl(1),
   EXPIRE: expire(1000),

@@ -66,7 +66,7 @@ function set(plan: Plan, args: Args): Answer | Promise<Answer> {
     }
   }
   if (when === undefined && !returnsOld) return write()
-  return plan.current(name).then((current) => {
+  return plan.current(name, returnsOld).then((current) => {
     const old = returnsOld ? checkedString(current) : undefined
     return when === (current.is === 'none' ? 'XX' : 'NX') ? () => old ?? null : write(old)
   })
@@ -94,7 +94,7 @@ function negated(value: bigint): bigint {
 
 async function increment(plan: Plan, key: Buffer, by: bigint): Promise<Answer> {
   const name = plan.name(key)
-  const old = checkedString(await plan.current(name))
+  const old = checkedString(await plan.current(name, true))
   const sum = checkedSum(old === null ? 0n : int64(old), by)
   const check = put(plan, name, Buffer.from(String(sum)), 'kept')
   return () => {
@@ -126,7 +126,7 @@ export const stringCommands: Commands = {
     ...sharedWriting,
     async plan(plan, args) {
       const name = plan.name(args[1])
-      const old = checkedString(await plan.current(name))
+      const old = checkedString(await plan.current(name, true))
       if (old === null) return () => null
       const result = plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
       return () => (succeeded(result()).count > 0 ? old : null)

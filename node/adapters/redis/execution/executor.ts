@@ -4,6 +4,7 @@
  * needs no log entry. A few small writes go into a pipeline together with those of other connections
  * (shared-pipelines.ts).
  */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
@@ -15,6 +16,7 @@ import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { errorOf, wrongType } from '../errors.ts'
 import { nameOf } from '../names.ts'
+import { denialOf } from '../permissions.ts'
 import { type PlannedAnswer, Planner, type Step } from './planner.ts'
 import { Reads, ReplyTooLarge } from './reads.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
@@ -136,7 +138,9 @@ export class Executor {
     for (const request of requests) bytes += request.bytes
     if (bytes > SHARED_BYTES_MAX) return undefined
     // A forbidden command goes through its own session, so that the audit log names its client.
-    for (const name of names) if (!services.host.may(session, 'queues', name)) return undefined
+    for (const [i, name] of names.entries()) {
+      if (!services.host.may(session, 'queues', name) && denialOf(this.#connection, requests[i]!)) return undefined
+    }
     const send = (all: readonly Request[]) => this.#sendShared(raw, all)
     return services.sharedPipelines.run(`${database} ${login.credentialsId}`, { session, requests, names, send })
   }

@@ -246,7 +246,10 @@ export class Planner implements Plan {
     this.#step.streams.push(name)
   }
 
-  async current(name: string): Promise<Current> {
+  async current(name: string, isRevealed = false): Promise<Current> {
+    // The state machine cannot tell that a reply reveals the value, and it sees no write if the command finds none to do.
+    const { view } = this.reads
+    if (!view.may('queues', name)) await this.reads.require(name, isRevealed ? ['read', 'write'] : ['write'])
     const changes = this.#changes.get(name) ?? []
     const before = this.#known.get(name) ?? (await this.#before(name, changes))
     const after = changes.reduce(predict, before) ?? dependOn(name)

@@ -1,6 +1,7 @@
 /** Reads keys and messages from this node, for the commands of one plan. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type {
@@ -89,9 +90,20 @@ export class Reads {
 
   /** Writes a rejected read to the audit log. A read has no log entry, so the machine cannot report it. */
   #audit({ operations }: RedisTransaction): void {
-    const subject = operations.find(({ name }) => !this.view.allows('describeKey', name))?.name
+    const subject = operations.find(({ name }) => !this.view.may('read', name))?.name
     if (subject === undefined) return
     this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
+  }
+
+  /** Rejects with NOPERM if the user lacks one of the permissions even after the replica has caught up. */
+  async require(name: string, needs: readonly Need[]): Promise<void> {
+    const missing = () => needs.find((need) => !this.view.may(need, name))
+    if (missing() !== undefined) await this.catchUp()
+    const [need, user] = [missing(), this.#host.userOf(this.#session)]
+    if (need === undefined) return
+    if (user === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
+    this.#host.auditOf(this.#session)?.rejected({ action: 'put', subject: name, isRoutine: true }, 'Forbidden')
+    throw errorOf({ code: 'Forbidden', message: missingPermission(user, need, name) })
   }
 
   /** Runs one read that needs no ids of sealed entries. Throws an error reply if the permission is denied. */

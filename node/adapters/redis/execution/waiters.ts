@@ -125,7 +125,7 @@ export class Waiters {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
       for (const [name, { all }] of this.#byName) {
         for (const waiting of all) {
-          if (!waiting.view.allows('describeKey', name) || waiting.view.whyUnusable(name) !== undefined) wake(waiting)
+          if (!waiting.view.may('read', name) || waiting.view.whyUnusable(name) !== undefined) wake(waiting)
         }
         this.#note(name)
       }

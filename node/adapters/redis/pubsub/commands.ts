@@ -1,5 +1,7 @@
 /** The Pub/Sub commands, which are built on broadcasts. Channels belong to no database. */
+
 import { limits } from '../../../../wire/limits.ts'
+import { isAllowedForSome, missingPermission, type Permissions } from '../../../../wire/model/permissions.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import { type Args, word } from '../arguments.ts'
 import { Aggregate, type Reply } from '../codec/replies.ts'
@@ -20,8 +22,18 @@ const SUBSCRIPTIONS_MAX = 10_000
  */
 const PATTERNS_MAX = limits.broadcastPatternsMax / 8
 
-function forbidden(channel: Buffer): Refusal {
-  return new Refusal(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
+function forbidden(user: string, permission: 'publish' | 'subscribe', channel: Buffer): Refusal {
+  const cause = missingPermission(user, permission, channel.toString('utf8', 0, 128))
+  return new Refusal(`NOPERM this user has no permissions to access the ${quoted(channel)} channel: ${cause}`)
+}
+
+/**
+ * Whether the user may subscribe to some channel that begins like the glob. Each message is checked again with its own
+ * channel.
+ */
+function mayMatch(user: Permissions | undefined, glob: Buffer): boolean {
+  const prefix = /^[\w:-]+(?:\.[\w:-]+)*/.exec(glob.toString('latin1'))?.[0]
+  return user === undefined || isAllowedForSome(user, 'subscribe', prefix === undefined ? '#' : `${prefix}*`)
 }
 
 function checkPattern(pattern: Buffer): void {
@@ -46,10 +58,14 @@ function subscribe(kind: ListenerKind): Command {
       }
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
-        else if (!services.host.may(session, 'subscribe', channelOf(name))) {
-          services.host.auditOf(session)?.rejected({ action: 'listen', subject: channelOf(name) }, 'Forbidden')
-          throw forbidden(name)
-        }
+        const isAllowed =
+          kind === 'pattern'
+            ? mayMatch(services.host.access.permissionsOf(user), name)
+            : services.host.may(session, 'subscribe', channelOf(name))
+        if (isAllowed) continue
+        const subject = kind === 'pattern' ? name.toString() : channelOf(name)
+        services.host.auditOf(session)?.rejected({ action: 'listen', subject }, 'Forbidden')
+        throw forbidden(user, 'subscribe', name)
       }
       if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
         throw error(`a connection may have ${PATTERNS_MAX} patterns`)
@@ -89,7 +105,9 @@ function publish(isShard: boolean): PlannedCommand {
     plan(plan, args) {
       const { services, login } = plan.connection
       const rejectionOf = ([, name, value]: Args): Refusal | undefined => {
-        if (!services.host.may(login.raw!.session, 'publish', channelOf(name!))) return forbidden(name!)
+        const { session } = login.raw!
+        if (!services.host.may(session, 'publish', channelOf(name!)))
+          return forbidden(services.host.userOf(session) ?? '', 'publish', name!)
         if (value!.length <= MESSAGE_BYTES_MAX) return undefined
         return refusal(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
       }

@@ -52,7 +52,7 @@ export const receiveMessage = operation({
   skipsCatchUp: true,
   async handle(call, input) {
     const { AttributeNames = [], MessageSystemAttributeNames = [], MessageAttributeNames = [] } = input
-    const queue = await queueAt(call, input.QueueUrl)
+    const queue = await queueAt(call, input.QueueUrl, 'read')
     const wait = inRange('WaitTimeSeconds', input.WaitTimeSeconds, 0, WAIT_SECONDS_MAX)
     const visibility = inRange('VisibilityTimeout', input.VisibilityTimeout, 0, VISIBILITY_SECONDS_MAX)
     const options = {
@@ -81,7 +81,7 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
   if (call.user !== '' && call.host.access.permissionsOf(call.user) === undefined) {
     throw new AwsError('InvalidClientTokenId', `The user ${quoted(call.user)} was removed.`, 403)
   }
-  if (error instanceof MeshError && error.code === 'Cancelled') await queueNamed(call, queue)
+  if (error instanceof MeshError && error.code === 'Cancelled') await queueNamed(call, queue, 'read')
   throw error
 }
 

@@ -40,7 +40,7 @@ export const sendMessage = operation({
   input: { QueueUrl: text, ...message },
   output: result,
   skipsCatchUp: true,
-  handle: async (call, input) => await prepare(call, await queueAt(call, input.QueueUrl), input).sendAlone(),
+  handle: async (call, input) => await prepare(call, await queueAt(call, input.QueueUrl, 'write'), input).sendAlone(),
 })
 
 export const sendMessageBatch = operation({
@@ -51,7 +51,7 @@ export const sendMessageBatch = operation({
   },
   skipsCatchUp: true,
   async handle(call, { QueueUrl, Entries }) {
-    const queue = await queueAt(call, QueueUrl)
+    const queue = await queueAt(call, QueueUrl, 'write')
     const entries = checkedEntries(Entries)
     const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry.MessageBody, entry.MessageAttributes), 0)
     if (size > MESSAGE_BYTES_MAX) {

@@ -78,7 +78,7 @@ function single<F extends Fields>(fields: F, read: Read<F>): Operation {
     input: { QueueUrl: text, ...fields },
     skipsCatchUp: true,
     async handle(call, input: Values<F> & { readonly QueueUrl?: string }) {
-      const { name } = await queueAt(call, input.QueueUrl)
+      const { name } = await queueAt(call, input.QueueUrl, 'read')
       const settlement = read(name, input)
       check(settlement, (await settle(call, name, [settlement]))[0])
     },
@@ -94,7 +94,7 @@ function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Oper
     },
     skipsCatchUp: true,
     async handle(call, { QueueUrl, Entries }) {
-      const { name } = await queueAt(call, QueueUrl)
+      const { name } = await queueAt(call, QueueUrl, 'read')
       const valid: DetachedSettlement[] = []
       let problems: ReturnType<typeof settle> | undefined
       return await runBatch(checkedEntries(Entries), async (entry) => {

@@ -7,7 +7,7 @@ import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
 import { checkDelayChange, firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
-import { checkNewName, checkPermission, isFifo, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
+import { checkNewName, checkPermission, isFifo, mayUse, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
 import { protocolOf, type Stored, storedValue, updateQueue } from './stored.ts'
 import { addTags, tagMap } from './tags.ts'
 
@@ -41,7 +41,7 @@ export const createQueue = operation({
   output: { QueueUrl: text },
   async handle(call, { QueueName, Attributes = new Map<string, string>(), tags = new Map<string, string>() }) {
     const name = required('QueueName', QueueName)
-    checkPermission(call, name)
+    if (!mayUse(call, name)) checkPermission(call, name, 'configure')
     const exists = () => call.host.publicFacts.kindOf(name) === 'queue'
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
     const parsed = parseAttributes(name, Attributes)
@@ -89,15 +89,16 @@ async function join(call: Call, name: string, parsed: ReadonlyMap<string, string
     // SQS created the queue, but another protocol has removed its default retention. Apply the retention if this call
     // names one.
     const seconds = current.ttlMs === undefined ? parsed.get('MessageRetentionPeriod') : undefined
-    if (seconds !== undefined) await joinQueue(call.client, Protocol.sqs, name, { ttlMs: 1000 * Number(seconds) })
+    if (seconds !== undefined)
+      await joinQueue(call.client, call.view, Protocol.sqs, name, { ttlMs: 1000 * Number(seconds) })
     return
   }
-  if (current.protocol !== undefined) return await joinQueue(call.client, Protocol.sqs, name, {})
+  if (current.protocol !== undefined) return await joinQueue(call.client, call.view, Protocol.sqs, name, {})
   const stored: Stored = new Map()
   addTags(stored, tags)
   const { retry, ...chosen } = writeAttributes(call, name, parsed, stored)
   const implied = retry && current.retry === undefined && { retry }
-  await joinQueue(call.client, Protocol.sqs, name, {
+  await joinQueue(call.client, call.view, Protocol.sqs, name, {
     ...chosen,
     ...implied,
     ...(stored.size > 0 && { protocol: protocolOf(stored) }),
@@ -136,12 +137,14 @@ export const setQueueAttributes = operation({
 export const deleteQueue = operation({
   input: { QueueUrl: text },
   async handle(call, { QueueUrl }) {
-    const { name } = await queueAt(call, QueueUrl)
+    const { name } = await queueAt(call, QueueUrl, 'delete')
     const { view } = call
     // SQS allows deleting a dead-letter queue that other queues name. So the command also removes the redrive policies
-    // of those queues, if SQS created them and the caller may use them.
+    // of those queues, if SQS created them and the caller may configure them.
     const all = view.keepsDeadLetters(name) ? await view.deadLetterSources(name) : []
-    const sources = all.filter((source) => storedValue(view.queueInfo(source) ?? {}, 'CreatedTimestamp'))
+    const sources = all.filter(
+      (source) => view.may('configure', source) && storedValue(view.queueInfo(source) ?? {}, 'CreatedTimestamp'),
+    )
     await call.client.command({ type: 'deleteQueue', queue: name, sources })
   },
 })
@@ -149,7 +152,7 @@ export const deleteQueue = operation({
 export const purgeQueue = operation({
   input: { QueueUrl: text },
   async handle(call, { QueueUrl }) {
-    const { name } = await queueAt(call, QueueUrl)
+    const { name } = await queueAt(call, QueueUrl, 'configure')
     for (let purges = 0; purges < PURGES_MAX; purges++) {
       if (!(await call.client.command({ type: 'purgeQueue', queue: name, detached: true })).more) return
     }

@@ -62,8 +62,11 @@ export const json: Attribute = {
   rule: `a JSON object of up to ${JSON_CHARACTERS_MAX} characters`,
 }
 
+/** A number of messages. It is left out for a caller who may not read the queue. */
 function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
-  return { read: (queue, { view }) => view.queueStats(queue.name)?.[name] ?? 0 }
+  return {
+    read: (queue, { view }) => (view.may('read', queue.name) ? (view.queueStats(queue.name)?.[name] ?? 0) : undefined),
+  }
 }
 
 const attributes: Readonly<Record<string, Attribute>> = {

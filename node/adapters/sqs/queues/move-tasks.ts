@@ -3,7 +3,9 @@
  * cluster does not record are stored in the settings of the source queue. A task is listed for as long as the cluster
  * remembers its redrive.
  */
+
 import * as z from 'zod'
+import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { parseJson } from '../codec/json.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
@@ -37,14 +39,14 @@ function tasksIn(stored: string | undefined): Task[] {
   return tasksSchema.safeParse(parseJson(stored ?? '[]')).data ?? []
 }
 
-function queueOf(call: Call, parameter: string, arn: string | undefined) {
+function queueOf(call: Call, parameter: string, arn: string | undefined, need: Need = 'read') {
   const name = nameInArn(required(parameter, arn))
   if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a queue.`)
-  return statsOf(call, name)
+  return statsOf(call, name, need)
 }
 
-function statsOf(call: Call, name: string) {
-  checkPermission(call, name)
+function statsOf(call: Call, name: string, need: Need = 'read') {
+  checkPermission(call, name, need)
   const stats = call.view.queueStats(name)
   if (stats === undefined) throw notFound(`The queue ${quoted(name)} does not exist.`)
   return stats
@@ -84,9 +86,10 @@ async function failureOfRedrive(call: Call, queue: string, ready: number): Promi
   const { host, client } = call
   const counts = await deadLettersIn(call, queue)
   const origins = counts.map((count) => count.queue)
-  const forbidden = host.may(client.session, 'manage') ? [] : origins.filter((origin) => !mayUse(call, origin))
+  const missingFor = (origin: string) => (['read', 'write'] as const).find((need) => !mayUse(call, origin, need))
+  const forbidden = host.may(client.session, 'manage') ? [] : origins.filter((origin) => missingFor(origin))
   if (forbidden.length > 0) {
-    const reason = `The user ${quoted(call.user)} lacks the right queues for the source queue ${quoted(forbidden[0]!)}.`
+    const reason = `${missingPermission(call.user, missingFor(forbidden[0]!)!, forbidden[0])}, which is a source queue.`
     if (forbidden.length === origins.length) throw new AwsError('AccessDenied', reason, 403)
     return reason
   }
@@ -103,7 +106,7 @@ export const startMoveTask = operation({
   output: { TaskHandle: text },
   async handle(call, { SourceArn, DestinationArn, MaxNumberOfMessagesPerSecond: perSecond }) {
     const { queue, ready: total } = queueOf(call, 'SourceArn', SourceArn)
-    const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
+    const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn, 'write').queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
     if (!call.view.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
     if (to !== undefined && isFifo(to) !== isFifo(queue))

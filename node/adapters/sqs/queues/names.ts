@@ -2,7 +2,9 @@
  * The URLs and ARNs of queues. In a request only the queue name in them counts, since programs have Amazon's hosts and
  * accounts in their code.
  */
+
 import { limits } from '../../../../wire/limits.ts'
+import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'
@@ -60,41 +62,42 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
 }
 
 /**
- * Whether the caller has the permission for the queue. A name that is too long for a queue is refused without matching
+ * Whether the caller has the permission for the queue, by default any. A name that is too long for a queue is refused without matching
  * it against the caller's patterns.
  */
-export function mayUse({ view }: Call, name: string): boolean {
-  return name.length <= limits.nameBytesMax && view.allows('queueInfo', name)
+export function mayUse({ view }: Call, name: string, need: Need = 'see'): boolean {
+  return name.length <= limits.nameBytesMax && view.may(need, name)
 }
 
 /**
  * Throws unless the caller has permission for the queue of this name. Call it before reporting a missing queue, since
  * callers without permission must not learn whether the queue exists.
  */
-export function checkPermission(call: Call, name: string): void {
-  if (mayUse(call, name)) return
+export function checkPermission(call: Call, name: string, need: Need = 'see'): void {
+  if (mayUse(call, name, need)) return
   if (name.length > limits.nameBytesMax) throw invalidParameter(`The name ${quoted(name)} is too long for a queue.`)
   if (!call.host.isAttached(call.client.session))
     throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
-  throw new AwsError('AccessDenied', `The user ${quoted(call.user)} lacks the right queues for ${quoted(name)}.`, 403)
+  throw new AwsError('AccessDenied', missingPermission(call.user, need, name), 403)
 }
 
 /**
  * Looks the queue up in the local replica, so the settings may be a moment old. If it finds none, it waits for the
- * replica to catch up and looks again. Throws if the queue does not exist or the caller may not use it.
+ * replica to catch up and looks again. Throws if the queue does not exist or the caller may not see it; the error
+ * then names `need`. For a queue that the caller sees, the cluster checks `need` when it applies the command.
  */
-export async function queueNamed(call: Call, name: string): Promise<NamedQueue> {
+export async function queueNamed(call: Call, name: string, need: Need = 'see'): Promise<NamedQueue> {
   const known = call.view.queueInfo(name)
   if (known !== undefined) return { name, settings: known }
   await call.host.cluster.catchUp()
-  checkPermission(call, name)
+  if (!mayUse(call, name)) checkPermission(call, name, need)
   const settings = call.view.queueInfo(name)
   if (settings === undefined) throw noSuchQueue(name)
   return { name, settings }
 }
 
-export function queueAt(call: Call, url: string | undefined): Promise<NamedQueue> {
-  return queueNamed(call, nameInUrl(call, url))
+export function queueAt(call: Call, url: string | undefined, need?: Need): Promise<NamedQueue> {
+  return queueNamed(call, nameInUrl(call, url), need)
 }
 
 function noSuchQueue(name: string): AwsError {

@@ -54,7 +54,7 @@ export function updateQueue(
   change: (stored: Stored, queue: NamedQueue) => SettingChanges | undefined,
 ): Promise<void> {
   return retryConflicts(async () => {
-    const queue = await queueNamed(call, name)
+    const queue = await queueNamed(call, name, 'configure')
     const { protocol = null } = queue.settings
     if (protocol !== null && protocol.name !== PROTOCOL) {
       throw invalidParameter(

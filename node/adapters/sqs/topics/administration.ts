@@ -25,7 +25,8 @@ import {
   findTopic,
   protocolWith,
   storedIn,
-  TO_MANAGE,
+  TO_CONFIGURE,
+  TO_READ,
   TO_SEE,
   topicArn,
   topicNamed,
@@ -103,7 +104,7 @@ async function declare({ client }: Call, exchange: string, stored: Stored): Prom
 export const deleteTopic = operation({
   input: { TopicArn: text },
   async handle(call, { TopicArn }) {
-    const topic = findTopic(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE)
+    const topic = findTopic(call, topicNameIn('TopicArn', TopicArn), TO_CONFIGURE)
     if (topic !== undefined)
       await call.client.command({ type: 'deleteExchange', exchange: topic.name }).catch(ignoreNotFound)
   },
@@ -175,7 +176,7 @@ export const listTagsForResource = operation({
   input: { ResourceArn: text },
   output: { Tags: tagList },
   handle(call, { ResourceArn }) {
-    const topic = topicNamed(call, topicNameIn('ResourceArn', ResourceArn), TO_MANAGE, NO_RESOURCE)
+    const topic = topicNamed(call, topicNameIn('ResourceArn', ResourceArn), TO_READ, NO_RESOURCE)
     return { Tags: Array.from(tagsOf(storedIn(topic)), ([Key, Value]) => ({ Key, Value })) }
   },
 })

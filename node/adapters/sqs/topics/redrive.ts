@@ -4,7 +4,7 @@
  */
 import { invalidParameter } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
-import { isFifo, mayUse } from '../queues/names.ts'
+import { checkPermission, isFifo, mayUse } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
 import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
@@ -18,6 +18,7 @@ export function checkRedrivePolicy(call: Call, topic: string, queue: string, sto
     throw invalidParameter('The deadLetterTargetArn of RedrivePolicy must be the ARN of a queue.')
   if (isFifo(queue) && !isFifo(target))
     throw invalidParameter('The RedrivePolicy for a FIFO queue must name a FIFO queue.')
+  for (const need of ['configure', 'write'] as const) checkPermission(call, target, need)
   checkEndpoint(call, topic, target)
 }
 
@@ -32,7 +33,7 @@ export async function updateRedriveBindings(call: Call, topic: string, queue: st
   const { id } = identityOf(topic, queue)
   const wanted = () => subscribersOf(call, topic).subscriptions.get(id)?.deadLetterQueue
   for (const { to, key, arguments: values } of subscribersOf(call, topic).redriveBindings.get(queue) ?? []) {
-    if (to.name === wanted() || !mayUse(call, to.name)) continue
+    if (to.name === wanted() || !mayUse(call, to.name, 'configure')) continue
     await call.client
       .command({ type: 'unbindExchange', exchange: topic, queue: to.name, key, arguments: values })
       .catch(ignoreNotFound)
@@ -40,7 +41,7 @@ export async function updateRedriveBindings(call: Call, topic: string, queue: st
   // Read the redrive policy again, and bind its dead-letter queue only after the old ones are unbound. A concurrent
   // request may have changed the policy to a queue that was just unbound, and that binding must be restored.
   const target = wanted()
-  if (target === undefined || !mayUse(call, target)) return
+  if (target === undefined || !mayUse(call, target, 'configure') || !mayUse(call, target, 'write')) return
   const binding = { key: redriveKeyOf(topic, queue, target), arguments: argumentsOf(new Map([[REDRIVE_OF, queue]])) }
   await call.client
     .command({ type: 'bindExchange', exchange: topic, queue: target, ...binding })

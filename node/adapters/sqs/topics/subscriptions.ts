@@ -13,7 +13,7 @@ import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
 import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
-import { findTopic, hasPermission, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
+import { findTopic, hasPermission, TO_READ, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
 
 /**
  * The limits on a topic's subscriptions and filter policies, which bound the work for a publish. Only the adapter
@@ -30,11 +30,11 @@ export const subscribe = operation({
   input: { TopicArn: text, Protocol: text, Endpoint: text, Attributes: attributeMap },
   output: { SubscriptionArn: text },
   async handle(call, { TopicArn, Protocol, Endpoint, Attributes = new Map<string, string>() }) {
-    const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE).name
+    const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_READ).name
     const queue = queueOf(required('Protocol', Protocol), required('Endpoint', Endpoint))
     const { id } = identityOf(topic, queue)
     await retryConflicts(async () => {
-      topicNamed(call, topic, TO_MANAGE)
+      topicNamed(call, topic, TO_READ)
       checkPermission(call, queue)
       const { subscriptions } = subscribersOf(call, topic)
       const present = subscriptions.get(id)
@@ -102,7 +102,7 @@ function findSubscription(call: Call, arn = ''): { topic: string; subscription: 
     throw invalidParameter(`SubscriptionArn must be the ARN of a subscription, and is ${quoted(arn)}.`)
   }
   const topic = exchangeNameOf(name)
-  const subscription = findTopic(call, topic, TO_MANAGE) && subscribersOf(call, topic).subscriptions.get(id!)
+  const subscription = findTopic(call, topic, TO_READ) && subscribersOf(call, topic).subscriptions.get(id!)
   if (subscription !== undefined) checkPermission(call, subscription.queue)
   return { topic, subscription }
 }
@@ -170,7 +170,7 @@ export const listSubscriptions = operation({
   input: { NextToken: text },
   output: page,
   handle(call, { NextToken }) {
-    const topics = topicNames(call).filter((name) => hasPermission(call, name, TO_MANAGE))
+    const topics = topicNames(call).filter((name) => hasPermission(call, name, TO_READ))
     return pageAmong(call, topics, NextToken)
   },
 })
@@ -179,7 +179,7 @@ export const listSubscriptionsByTopic = operation({
   input: { TopicArn: text, NextToken: text },
   output: page,
   handle: (call, { TopicArn, NextToken }) =>
-    pageAmong(call, [topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE).name], NextToken),
+    pageAmong(call, [topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_READ).name], NextToken),
 })
 
 /**

@@ -1,4 +1,5 @@
 /** A topic is a direct exchange whose setting `protocol` has the tag `sns`. That setting holds its attributes and tags. */
+import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { ProtocolSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'
@@ -17,12 +18,13 @@ export interface Topic {
 }
 
 /** An operation needs one of these permissions for the name of its topic. */
-type Permissions = readonly ('queues' | 'publish')[]
+type Permissions = readonly Need[]
 
-export const TO_MANAGE: Permissions = ['queues']
-export const TO_PUBLISH: Permissions = ['publish']
+export const TO_READ: Permissions = ['read']
+export const TO_CONFIGURE: Permissions = ['configure']
+export const TO_PUBLISH: Permissions = ['publishTo']
 /** `publish` is enough to see a topic, since publishers find its ARN by creating it or by listing the topics. */
-export const TO_SEE: Permissions = ['queues', 'publish']
+export const TO_SEE: Permissions = ['see', 'publish']
 
 export function topicArn({ region, view }: Call, exchange: string): string {
   const fullName = view.exchangeProtocol(exchange)?.values[FULL_NAME]
@@ -54,7 +56,7 @@ export function findTopic(call: Call, name: string, permissions: Permissions): T
   if (!call.host.isAttached(call.client.session)) {
     throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
   }
-  const message = `The user ${quoted(call.user)} lacks the right ${permissions.join(' or ')} for ${quoted(name)}.`
+  const message = missingPermission(call.user, permissions[0]!, name)
   throw new AwsError('AuthorizationError', message, 403)
 }
 
@@ -92,7 +94,7 @@ export function updateTopic(
   missing?: string,
 ): Promise<void> {
   return retryConflicts(async () => {
-    const topic = topicNamed(call, name, TO_MANAGE, missing)
+    const topic = topicNamed(call, name, TO_CONFIGURE, missing)
     const protocol = protocolWith(change(storedIn(topic)))
     await call.client.command({ type: 'configureExchange', exchange: name, protocol, ifProtocol: topic.protocol })
   })

@@ -9,7 +9,7 @@ import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
 import { type Command, type CommandResult, invalid, isIn, isName, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
-import { deny, publishAuthorizer } from '../../routing/authorize.ts'
+import { denyAppend } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -157,15 +157,14 @@ function partitionKeysOf(state: State, session: Session, partitions: Value): str
   }
   state.walked += partitions.length
   const keys = new Set<string>()
-  const authorize = publishAuthorizer(state, session)
   for (const pair of partitions) {
     const [name, number] = Array.isArray(pair) ? pair : []
     if (typeof name !== 'string' || !Number.isInteger(number))
       return invalid('a partition is no pair of name and number')
     if (streamNameProblem(name) !== undefined) return noSuchStream(name)
     // The transaction's marker is written to the partition, so the user needs the same permissions as for Produce.
-    const forbidden = authorize?.(name) ?? deny(state, session, 'queues', name)
-    if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
+    const forbidden = denyAppend(state, session, name)
+    if (forbidden !== undefined) return forbidden
     if (state.streams.get(name)?.partitions[number] === undefined) return noSuchStream(name)
     keys.add(partitionKey(name, number))
   }

@@ -14,16 +14,21 @@ import type { Session, State } from '../../state/state.ts'
  */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
-/** Returns the name of the Kafka group, or a rejection if the name is invalid or the session may not use it. */
-export function readGroupName(state: State, session: Session, { group }: Fields): string | Rejection {
+/** Returns the name of the Kafka group, or a rejection if the name is invalid or the session lacks the permission. */
+export function readGroupName(
+  state: State,
+  session: Session,
+  { group }: Fields,
+  permission: 'read' | 'configure',
+): string | Rejection {
   if (typeof group !== 'string' || queueNameProblem(group) !== undefined) {
     return invalid('the name of a consumer group must have the form of a queue name')
   }
-  return deny(state, session, 'queues', group) ?? group
+  return deny(state, session, `${permission} group`, group) ?? group
 }
 
 export function readIdentity(state: State, session: Session, fields: Fields): MemberIdentity | Rejection {
-  const group = readGroupName(state, session, fields)
+  const group = readGroupName(state, session, fields, 'read')
   if (typeof group !== 'string') return group
   const { member, instance } = fields
   if (isShortString(member) && (instance === undefined || (isShortString(instance) && instance !== ''))) {

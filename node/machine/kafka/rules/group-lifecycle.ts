@@ -44,8 +44,9 @@ export function deleteGroup({ state }: ApplyContext, session: Session, fields: F
   return undefined
 }
 
+/** Returns the group whose offsets a command deletes. That needs the permission `configure`. */
 export function existingGroup(state: State, session: Session, fields: Fields): KafkaGroup | Rejection {
-  const name = readGroupName(state, session, fields)
+  const name = readGroupName(state, session, fields, 'configure')
   if (typeof name !== 'string') return name
   return groupNamed(state, name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
 }

@@ -185,7 +185,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
   if (typeof name !== 'string' || !isInteger(partition)) return invalid('an offset names no stream or no partition')
   const stream = state.streams.get(name)
   const problem = stream === undefined ? streamNameProblem(name) : undefined
-  const rejection = problem === undefined ? deny(state, session, 'queues', name) : invalid(problem)
+  const rejection = problem === undefined ? deny(state, session, 'read stream', name) : invalid(problem)
   if (rejection !== undefined || stream === undefined) return rejection ?? noSuchStream(name)
   if (partition >= 0 && partition < stream.partitions.length) return stream
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }

@@ -1,10 +1,12 @@
 /** Checks the permissions that a transaction needs. */
+import type { Need } from '../../../../wire/model/permissions.ts'
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
-import { deny, publishAuthorizer } from '../../routing/authorize.ts'
+import { deny, denyOwnTopic, forbidden } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
-import { isSharedName, type ReadScope } from '../commands/keys.ts'
+import { isSharedName, kindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
+import { groupsOf } from '../state/redis.ts'
 
 export function denyTransaction(
   scope: ReadScope,
@@ -12,11 +14,14 @@ export function denyTransaction(
   conditions: readonly Condition[],
 ): Rejection | undefined {
   const { state, session } = scope
-  for (const name of new Set([...conditions.map(({ name }) => name), ...operations.flatMap(namesOf)])) {
-    const forbidden = deny(state, session, 'queues', name)
-    if (forbidden !== undefined) return forbidden
+  const names = new Set([...conditions.map(({ name }) => name), ...operations.flatMap(namesOf)])
+  // `queues` allows all operations on a key, so most users need one check for each name.
+  const restricted = [...names].find((name) => deny(state, session, 'queues', name) !== undefined)
+  if (restricted !== undefined) {
+    if (!state.rules.hasFinePermissions) return forbidden(state, session, 'queues', restricted)
+    const rejection = denyEach(scope, operations, conditions)
+    if (rejection !== undefined) return rejection
   }
-  const authorize = publishAuthorizer(state, session)!
   /**
    * The names that earlier operations of the transaction use as lists or streams. A later DEL of such a name deletes
    * the stream, and needs the permission for that, even if a Redis value had the same name before.
@@ -27,20 +32,108 @@ export function denyTransaction(
     if (changesListOrStream(operation)) used.add(name)
     const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
     const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
-    const forbidden = type === 'append' ? authorize(name) : deletes ? denyDeletion(scope, name) : undefined
-    if (forbidden !== undefined) return forbidden
+    const rejection =
+      type === 'append' ? denyOwnTopic(state, session, name) : deletes ? denyDeletion(scope, name) : undefined
+    if (rejection !== undefined) return rejection
   }
   return undefined
 }
 
+/** Checks `read`, `write` and `configure` for each operation. */
+function denyEach(
+  scope: ReadScope,
+  operations: readonly Operation[],
+  conditions: readonly Condition[],
+): Rejection | undefined {
+  /** The names that are lists or streams after the earlier operations, whatever they are now. */
+  const filled = new Set<string>()
+  for (const operation of operations) {
+    const rejection = denyOperation(scope, operation, filled)
+    if (rejection !== undefined) return rejection
+    if (changesListOrStream(operation)) for (const name of namesOf(operation)) filled.add(name)
+  }
+  return denyAll(
+    scope,
+    'see',
+    conditions.map(({ name }) => name),
+  )
+}
+
+function denyOperation(scope: ReadScope, operation: Operation, filled: ReadonlySet<string>): Rejection | undefined {
+  const { state, session } = scope
+  const { name } = operation
+  const lacks = (need: Need) => deny(state, session, need, name)
+  switch (operation.type) {
+    case 'describe':
+      return lacks(operation.isExistenceOnly === true ? 'see' : 'read')
+    case 'put':
+    case 'push':
+      return lacks('write')
+    case 'delete':
+    case 'expire': {
+      // The permission depends on the key's type, which the error must not reveal to a user who may not see the key.
+      if (lacks('see') !== undefined) return lacks('write')
+      const kind = filled.has(name) ? 'other' : visibleKindOf(state, name)
+      return kind === 'value'
+        ? lacks('write')
+        : kind === 'none'
+          ? lacks('configure') && lacks('write')
+          : lacks('configure')
+    }
+    case 'pop':
+      return (
+        denyAll(scope, 'read', [name, ...(operation.others ?? [])]) ??
+        (operation.to && deny(state, session, 'write', operation.to.name))
+      )
+    case 'append':
+    case 'createGroup': {
+      const creates = operation.creates && kindOf(state, name) === 'none'
+      return lacks(operation.type === 'append' ? 'write' : 'read') ?? (creates ? lacks('configure') : undefined)
+    }
+    case 'trim':
+    case 'erase':
+      return lacks('configure')
+    case 'moveGroup':
+    case 'deleteGroup':
+      return lacks('read') === undefined && isOwnGroup(scope, name, operation.group) ? undefined : lacks('configure')
+    case 'claim': {
+      const movesOthersGroup = operation.after !== undefined && !isOwnGroup(scope, name, operation.group)
+      return lacks('read') ?? (movesOthersGroup ? lacks('configure') : undefined)
+    }
+    case 'peek':
+    case 'remove':
+    case 'range':
+    case 'inspect':
+    case 'addConsumer':
+    case 'deleteConsumer':
+    case 'take':
+    case 'retake':
+    case 'acknowledge':
+    case 'listPending':
+    case 'claimIdle':
+      return lacks('read')
+  }
+}
+
+function denyAll({ state, session }: ReadScope, need: Need, names: readonly string[]): Rejection | undefined {
+  return names.map((name) => deny(state, session, need, name)).find((rejection) => rejection !== undefined)
+}
+
+/** A group that does not exist counts as the user's own, since only this transaction could create it in time. */
+function isOwnGroup({ state, session }: ReadScope, name: string, groupName: string): boolean {
+  const stream = state.streams.get(name)
+  const group = stream && groupsOf(stream).get(groupName)
+  return group === undefined || group.creator === session.user
+}
+
 /**
- * A user may delete a stream without the permission `manage` if the user has created it, and no group or binding
- * depends on it.
+ * Deleting a stream needs `manage`, or `configure` for it. With only `queues`, a user may delete a stream that the user
+ * has created, if no group or binding depends on it.
  */
 function denyDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)
-  if (stream === undefined) return undefined
-  return stream.creator === session.user && !hasDependents(state, stream) ? undefined : deny(state, session, 'manage')
+  if (stream === undefined || (stream.creator === session.user && !hasDependents(state, stream))) return undefined
+  return deny(state, session, 'manage') && deny(state, session, 'delete', name)
 }
 
 export function hasDependents(state: State, stream: Stream): boolean {

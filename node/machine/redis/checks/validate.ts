@@ -66,7 +66,7 @@ const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
 
 const operationChecks: { readonly [Type in OperationType]: Checks<OperationFields[Type]> } = {
-  describe: {},
+  describe: { isExistenceOnly: checkedOnUse },
   put: { ttlMs: optional((value) => value === 'kept' || (value !== 0 && ttlMs(value))), count: oneOf([1]) },
   expire: { ttlMs: optional(ttlMs), when: listOf(oneOf(ttlConditions), ttlConditions.length) },
   delete: {},

@@ -56,7 +56,7 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   else if (ttlMs === Number.POSITIVE_INFINITY) clearKeyTtl(state, object!)
   else {
     const key = keyStateOf(object!)
-    key.expiresInUse = deny(state, session, 'manage') === undefined
+    key.expiresInUse = !deny(state, session, 'manage') || !deny(state, session, 'delete', name)
     state.timers.set(key.expiry, expiresMs)
   }
   return { count: 1 }

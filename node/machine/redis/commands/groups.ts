@@ -49,6 +49,7 @@ export function xgroupCreate(scope: WriteScope, operation: Operation<'createGrou
   if ('failure' in stream) return stream
   if (stream.redisGroups.has(operation.group)) return { failure: 'groupExists' }
   const group = new RedisGroup(operation.group, groupTotalsOf(scope.state))
+  if (scope.state.rules.hasFinePermissions) group.creator = scope.session.user
   groupsOf(stream).set(group.name, group)
   moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
   return {}

@@ -28,7 +28,7 @@ import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, t
 export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
   const { state, context, session } = scope
   const stream = streamAt(state, name)
-  if (creates && !('failure' in stream)) liftDefaultRetention(state, stream, Protocol.redis)
+  if (creates && !('failure' in stream)) liftDefaultRetention(state, session, stream, Protocol.redis)
   if (stream !== noKey || !creates) return stream
   const idle = state.queues.get(name)
   if (idle !== undefined) deleteQueue(state, idle)
@@ -56,7 +56,7 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
   if ('failure' in stream) return stream
   const first = firstIdOf(stream.partitions[0]!, operation, state.wallMs)
   if (typeof first !== 'bigint') return first
-  if (!operation.creates) liftDefaultRetention(state, stream, Protocol.redis)
+  if (!operation.creates) liftDefaultRetention(state, scope.session, stream, Protocol.redis)
   if (state.rules.refusesLockOuts) keyStateOf(stream).activeUntilMs = state.timeMs + REDIS_CLIENT_ACTIVE_MS
   const { queues, streams = [] } = othersOf(state, name)
   const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))

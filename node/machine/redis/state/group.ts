@@ -49,6 +49,8 @@ export class RedisGroup {
    */
   offset: number | undefined
   progress = NO_PROGRESS
+  /** The user who created the group. Empty if it was created without a user, or before machine version 6. */
+  creator = ''
   readonly consumers = new Map<string, RedisConsumer>()
   readonly pending = new PendingList()
   readonly #totals: RedisGroupTotals

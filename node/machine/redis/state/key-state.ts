@@ -16,8 +16,8 @@ export class KeyState implements RedisKey {
   sharesName = false
   readonly expiry: Timer<Due>
   /**
-   * The user who set the TTL had the permission `manage`, so the stream expires even if groups or bindings depend on
-   * it.
+   * The user who set the TTL had the permission `manage` or `configure`, so the stream expires even if groups or
+   * bindings depend on it.
    */
   expiresInUse = false
   /**

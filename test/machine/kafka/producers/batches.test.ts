@@ -261,11 +261,14 @@ describe('a user', () => {
     return { ...made, ann: made.world.open({ user: 'ann' }), bob: made.world.open({ user: 'bob' }) }
   }
 
-  it.each([{ queues: ['s'] }, { publish: ['s'] }])('with only %j writes neither batches nor markers', (rights) => {
-    const { ann, bob, send, transactional } = withUsers(rights)
-    expect([send(1, { from: ann }), transactional('a', 500, ann).add()]).toEqual(['Forbidden', 'Forbidden'])
-    expect([send(1, { from: bob }), transactional('b', 500, bob).add()]).toEqual([0, 'ok'])
-  })
+  it.each([{ queues: ['s'] }, { publish: ['s'], write: ['t'] }])(
+    'with only %j writes neither batches nor markers',
+    (rights) => {
+      const { ann, bob, send, transactional } = withUsers(rights)
+      expect([send(1, { from: ann }), transactional('a', 500, ann).add()]).toEqual(['Forbidden', 'Forbidden'])
+      expect([send(1, { from: bob }), transactional('b', 500, bob).add()]).toEqual([0, 'ok'])
+    },
+  )
 
   it("cannot use or fence another user's producer, until that user is removed", () => {
     const { client, ann, bob, send, transactional, offsets } = withUsers(ALL)

@@ -1,0 +1,168 @@
+/** DescribeAcls, CreateAcls and DeleteAcls, which show and change the permissions of users. They need `admin`. */
+import { MeshError } from '../../../../wire/errors.ts'
+import type { UserInfo } from '../../../../wire/frames/session.ts'
+import {
+  type DeniedPatterns,
+  FINE_PERMISSIONS_VERSION,
+  finePermissions,
+  type Permissions,
+  permissionsText,
+} from '../../../../wire/model/permissions.ts'
+import { attempt, Code, type Failure, failureOf, KafkaError, type Translation } from '../errors.ts'
+import type { Handler, RequestContext } from '../request-context.ts'
+import { type Acl, aclsOf, type Entry, entriesFor, isDescribe, refused, type ShownAcl, userOf } from './mapping.ts'
+import type { Resource } from './resources.ts'
+
+/** The most ACLs or filters in one request, which bounds its work. */
+const ITEMS_MAX = 1_000
+/** The most attempts to change a user. Each conflict means that another change of that user has succeeded. */
+const ATTEMPTS_MAX = 100
+
+const translation: Translation = {
+  Forbidden: Code.clusterAuthorizationFailed,
+  Validation: Code.invalidRequest,
+  LimitExceeded: Code.policyViolation,
+}
+
+export const describeAcls: Handler<'DescribeAcls'> = (filter, context) =>
+  attempt(async () => {
+    const resources = new Map<string, Resource & { readonly acls: Acl[] }>()
+    for (const { acl } of (await usersOf(context)).flatMap((user) => aclsOf(user, filter))) {
+      const key = `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`
+      if (!resources.has(key)) resources.set(key, { ...acl, acls: [] })
+      resources.get(key)!.acls.push(acl)
+    }
+    return { resources: [...resources.values()] }
+  }, translation)
+
+export const createAcls: Handler<'CreateAcls'> = async ({ creations }, context) => {
+  const acls = creations.map((each) => ({ ...each, patternType: each.resourcePatternType }))
+  const users = await attempt(() => usersToChange(context, acls.length), translation)
+  if ('errorCode' in users) return { results: acls.map(() => users) }
+  const results = new Map<Acl, Failure | undefined>()
+  const byUser = new Map<UserInfo, Acl[]>()
+  // Describe comes last, since it is accepted only if the user may see the resource by then.
+  for (const acl of acls.toSorted((a, b) => Number(isDescribe(a)) - Number(isDescribe(b)))) {
+    const failure = failureIn(() => {
+      const name = userOf(acl)
+      const user = users.find((each) => each.user === name)
+      if (user === undefined) throw refused("there is no such user: create it with 'meshmq user add'")
+      byUser.set(user, [...(byUser.get(user) ?? []), acl])
+    })
+    results.set(acl, failure)
+  }
+  for (const [first, own] of byUser) {
+    const failure = await changeUser(context, first, (user) => {
+      let permissions: Permissions = user
+      for (const acl of own) {
+        const add = () => {
+          permissions = changed(permissions, entriesFor(acl, permissions), true)
+        }
+        results.set(acl, failureIn(add))
+      }
+      return permissions
+    })
+    for (const acl of own) results.set(acl, results.get(acl) ?? failure)
+  }
+  return { results: acls.map((acl) => results.get(acl) ?? {}) }
+}
+
+export const deleteAcls: Handler<'DeleteAcls'> = async ({ filters }, context) => {
+  const users = await attempt(() => usersToChange(context, filters.length), translation)
+  if ('errorCode' in users) return { filterResults: filters.map(() => users) }
+  const filterResults = filters.map(() => ({ matchingAcls: [] as (Acl & Partial<Failure>)[] }))
+  for (const first of users) {
+    let matches: ShownAcl[][] = []
+    const failure = await changeUser(context, first, (user) => {
+      matches = filters.map((filter) => aclsOf(user, filter))
+      return changed(
+        user,
+        matches.flat().flatMap(({ entries, wider }) => (wider === undefined ? entries : [])),
+        false,
+      )
+    })
+    for (const [i, shown] of matches.entries()) {
+      for (const { acl, wider } of shown)
+        filterResults[i]!.matchingAcls.push({ ...acl, ...(wider ? tooWide(wider) : failure) })
+    }
+  }
+  return { filterResults }
+}
+
+function tooWide({ part, permission, pattern }: Entry): Failure {
+  const command = `meshmq user ${part === 'rights' ? 'deny' : 'allow'}`
+  return failureOf(
+    refused(`the ACL is a part of the pattern '${pattern}' of '${permission}': change that with '${command}'`),
+  )
+}
+
+function failureIn(work: () => void): Failure | undefined {
+  try {
+    return void work()
+  } catch (error) {
+    return failureOf(error)
+  }
+}
+
+async function usersOf({ raw }: RequestContext): Promise<readonly UserInfo[]> {
+  const { users, isOpen } = (await raw.query('users', { consistent: true })) as { users: UserInfo[]; isOpen: boolean }
+  if (isOpen)
+    throw new KafkaError(Code.securityDisabled, 'the cluster has no users and no tokens, and so no permissions')
+  return users
+}
+
+async function usersToChange(context: RequestContext, items: number): Promise<readonly UserInfo[]> {
+  const users = await usersOf(context)
+  if (items > ITEMS_MAX) throw refused(`a request may have ${ITEMS_MAX} ACLs or filters`)
+  if (context.host.publicFacts.version >= FINE_PERMISSIONS_VERSION) return users
+  throw new KafkaError(Code.unsupportedVersion, 'ACLs can be changed once all nodes of the cluster run this release')
+}
+
+/** Returns the permissions with these patterns added or removed. */
+function changed({ rights, denied = {} }: Permissions, entries: readonly Entry[], isAdded: boolean): Permissions {
+  const parts = { rights: { ...rights }, denied: { ...denied } }
+  for (const { part, permission, pattern } of entries) {
+    const present = parts[part][permission] ?? []
+    if (present.includes(pattern) === isAdded) continue
+    parts[part][permission] = isAdded ? [...present, pattern] : present.filter((each) => each !== pattern)
+  }
+  return parts
+}
+
+/**
+ * Changes a user's permissions by compare-and-set, since tools such as Terraform send many ACLs of one user at once.
+ * `edit` is called again after each conflict.
+ */
+function changeUser(
+  context: RequestContext,
+  first: UserInfo,
+  edit: (user: UserInfo) => Permissions,
+): Promise<Failure | undefined> {
+  const change = async () => {
+    let user: UserInfo | undefined = first
+    for (let attempts = 1; user !== undefined; attempts++) {
+      const [wanted, ifPermissions] = [edit(user), permissionsText(user)]
+      if (permissionsText(wanted) === ifPermissions) return undefined
+      const command = {
+        type: 'setUser',
+        user: user.user,
+        rights: listsOf(wanted.rights),
+        denied: listsOf(wanted.denied),
+        ifPermissions,
+      } as const
+      try {
+        return void (await context.raw.command(command))
+      } catch (error) {
+        if (!(error instanceof MeshError) || error.code !== 'Conflict' || attempts === ATTEMPTS_MAX) throw error
+      }
+      user = (await usersOf(context)).find((each) => each.user === first.user)
+    }
+    throw refused('the user has been removed')
+  }
+  return attempt(change, translation)
+}
+
+/** Returns only the lists that ACLs change, so that a concurrent change of `admin` or `manage` is not undone. */
+function listsOf(patterns: DeniedPatterns = {}): DeniedPatterns {
+  return Object.fromEntries(finePermissions.map((permission) => [permission, patterns[permission] ?? []]))
+}

@@ -1,0 +1,199 @@
+/**
+ * Shows a user's permissions as Kafka's ACLs, and converts ACLs to patterns. An ACL becomes a pattern that is restricted
+ * to streams or to Kafka groups, so that it grants nothing else of the same name (ADR 47).
+ */
+import type { UserInfo } from '../../../../wire/frames/session.ts'
+import {
+  type FinePermission,
+  isAllowed,
+  type ObjectKind,
+  type PatternRight,
+  type Permissions,
+  splitKind,
+  withKind,
+} from '../../../../wire/model/permissions.ts'
+import { Operation } from '../acl-operations.ts'
+import { Code, KafkaError } from '../errors.ts'
+import { ANY, isSelected, patternOf, type Resource, ResourceType, resourcesOf } from './resources.ts'
+
+const PermissionType = { deny: 2, allow: 3 } as const
+const USER = 'User:'
+const ANY_HOST = '*'
+
+export interface Acl extends Resource {
+  readonly principal: string
+  readonly host: string
+  readonly operation: number
+  readonly permissionType: number
+}
+
+/** Null and `ANY` match everything. */
+export interface AclFilter {
+  readonly resourceTypeFilter: number
+  readonly resourceNameFilter: string | null
+  readonly patternTypeFilter: number
+  readonly principalFilter: string | null
+  readonly hostFilter: string | null
+  readonly operation: number
+  readonly permissionType: number
+}
+
+/** A pattern in one of a user's lists. */
+export interface Entry {
+  readonly part: 'rights' | 'denied'
+  readonly permission: PatternRight
+  readonly pattern: string
+}
+
+/** An ACL, and the patterns for which it stands. */
+export interface ShownAcl {
+  readonly acl: Acl
+  readonly entries: readonly Entry[]
+  /** A pattern that stands for further ACLs or for other objects too, so that it cannot be deleted with this ACL. */
+  readonly wider: Entry | undefined
+}
+
+interface Equivalent {
+  readonly permission: FinePermission
+  readonly kind: ObjectKind
+  readonly operations: readonly number[]
+}
+
+const { all, read, write, create, alter, alterConfigs } = Operation
+
+/** For each resource type, the operations that each permission stands for. */
+const equivalents = new Map<number, readonly Equivalent[]>([
+  [
+    ResourceType.topic,
+    [
+      { permission: 'read', kind: 'stream', operations: [read] },
+      { permission: 'write', kind: 'stream', operations: [write] },
+      { permission: 'configure', kind: 'new-stream', operations: [create] },
+      { permission: 'configure', kind: 'stream', operations: [create, Operation.delete, alter, alterConfigs] },
+    ],
+  ],
+  [
+    ResourceType.group,
+    [
+      { permission: 'read', kind: 'group', operations: [read] },
+      { permission: 'configure', kind: 'group', operations: [Operation.delete] },
+    ],
+  ],
+])
+
+/** Returns the name of the ACL's user. Throws KafkaError if the principal is not one user. */
+export function userOf({ principal }: Acl): string {
+  if (principal.startsWith(USER) && principal !== `${USER}*`) return principal.slice(USER.length)
+  throw refused(`the principal must be ${USER}NAME, since each permission belongs to one user`)
+}
+
+/** Whether the ACL allows describing, which no pattern stands for. Any permission for a name includes it. */
+export function isDescribe({ operation }: Acl): boolean {
+  return operation === Operation.describe || operation === Operation.configs
+}
+
+/**
+ * Returns the patterns that a user with these permissions must get for the ACL. Throws KafkaError with the reason if no
+ * patterns would allow or deny exactly the same.
+ */
+export function entriesFor(acl: Acl, user: Permissions): Entry[] {
+  const { resourceType, operation, permissionType } = acl
+  const known = equivalents.get(resourceType)
+  if (resourceType === ResourceType.transactionalId) {
+    throw refused('a transactional id needs no ACL: it belongs to the first user with a Write ACL who uses it')
+  }
+  if (known === undefined) throw refused('only topics and groups have ACLs. Idempotent writes need none')
+  if (acl.host !== ANY_HOST) throw refused(`the host must be ${ANY_HOST}, since permissions do not depend on addresses`)
+  const isDenial = permissionType === PermissionType.deny
+  if (!isDenial && permissionType !== PermissionType.allow) throw refused('the permission type must be Allow or Deny')
+  const names = patternOf(acl)
+  if (names === undefined) throw refused('the resource is not a valid literal name or prefix')
+  const isTopic = resourceType === ResourceType.topic
+  const wanted = known.filter(({ kind, operations }) =>
+    operation === all ? kind !== 'new-stream' : operations.length === 1 && operations[0] === operation,
+  )
+  if (wanted.length > 0) {
+    const part = isDenial ? 'denied' : 'rights'
+    return wanted.map(({ permission, kind }) => ({ part, permission, pattern: withKind(kind, names) }))
+  }
+  if (isDescribe(acl)) {
+    if (!isDenial && isAllowed(user, isTopic ? 'see stream' : 'read group', names)) return []
+    throw refused('Describe and DescribeConfigs come with Read, Write or Create, and cannot be allowed or denied alone')
+  }
+  if (!known.some(({ operations }) => operations.includes(operation)))
+    throw refused('the resource has no such operation')
+  if (!isDenial && isAllowed(user, 'delete stream', names)) return []
+  throw refused("Delete, Alter and AlterConfigs are one permission, 'configure', which would cover more. Use All")
+}
+
+/** Returns the user's ACLs that the filter selects. Without an operation in the filter, a full set appears as All. */
+export function aclsOf(user: UserInfo, filter: AclFilter): ShownAcl[] {
+  const principal = USER + user.user
+  if ((filter.principalFilter ?? principal) !== principal || (filter.hostFilter ?? ANY_HOST) !== ANY_HOST) return []
+  const shown: ShownAcl[] = []
+  for (const [resourceType, known] of equivalents) {
+    if (filter.resourceTypeFilter !== ANY && filter.resourceTypeFilter !== resourceType) continue
+    const operationCount = new Set(known.flatMap(({ operations }) => operations)).size
+    for (const part of ['rights', 'denied'] as const) {
+      const permissionType = part === 'rights' ? PermissionType.allow : PermissionType.deny
+      if (filter.permissionType !== ANY && filter.permissionType !== permissionType) continue
+      for (const { resource, sources } of sourcesByResource(user, part, resourceType)) {
+        if (!isSelected(resource, filter.patternTypeFilter, filter.resourceNameFilter)) continue
+        const present = new Set(sources.flatMap(({ operations }) => operations))
+        const listed = present.size === operationCount ? [all] : [...present]
+        const isListed = listed.includes(filter.operation) || present.has(filter.operation)
+        for (const operation of filter.operation === ANY ? listed : isListed ? [filter.operation] : []) {
+          const own = sources.filter(({ operations }) => operation === all || operations.includes(operation))
+          const takesAll = operation === all || filter.operation === ANY
+          shown.push({
+            acl: { ...resource, principal, host: ANY_HOST, operation, permissionType },
+            entries: own.map(({ entry }) => entry),
+            wider: own.find(({ isExact, operations }) => !isExact || !(takesAll || operations.length === 1))?.entry,
+          })
+        }
+      }
+    }
+  }
+  return shown
+}
+
+interface Source {
+  readonly entry: Entry
+  readonly operations: readonly number[]
+  /** Whether the pattern applies to nothing but this resource. */
+  readonly isExact: boolean
+}
+
+function sourcesByResource(user: UserInfo, part: Entry['part'], resourceType: number) {
+  const found = new Map<string, { readonly resource: Resource; readonly sources: Source[] }>()
+  for (const permission of ['queues', 'read', 'write', 'configure'] as const) {
+    for (const pattern of user[part]?.[permission] ?? []) {
+      const entry = { part, permission, pattern }
+      const [kind, names] = splitKind(pattern)
+      const [operations, resources] = [operationsOf(user, entry, resourceType), resourcesOf(resourceType, names)]
+      for (const resource of operations.length === 0 ? [] : resources) {
+        const key = `${resource.patternType} ${resource.resourceName}`
+        if (!found.has(key)) found.set(key, { resource, sources: [] })
+        found.get(key)!.sources.push({ entry, operations, isExact: kind !== undefined && resources.length === 1 })
+      }
+    }
+  }
+  return found.values()
+}
+
+function operationsOf(user: Permissions, { part, permission, pattern }: Entry, resourceType: number): number[] {
+  const [kind] = splitKind(pattern)
+  const operations = equivalents
+    .get(resourceType)!
+    .filter((each) => (permission === 'queues' || permission === each.permission) && (kind ?? each.kind) === each.kind)
+    .flatMap((each) => each.operations)
+  if (permission !== 'queues' || part === 'denied' || resourceType !== ResourceType.topic) return operations
+  // `queues` does not allow deleting a topic, and allows producing only together with `publish`.
+  return operations.filter(
+    (each) => each !== Operation.delete && (each !== write || isAllowed(user, 'publish', pattern)),
+  )
+}
+
+export function refused(reason: string): KafkaError {
+  return new KafkaError(Code.invalidRequest, reason)
+}

@@ -1,0 +1,59 @@
+/**
+ * Checks the permissions of a command before it is planned, as Redis does when it queues a command after MULTI. The
+ * state machine checks each operation again, and also what depends on a key's type, such as DEL.
+ */
+import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
+import { word } from './arguments.ts'
+import type { Connection, Request } from './command.ts'
+import { channelOf, nameOf } from './names.ts'
+
+/** What the commands need for their keys, unless that is `read` for a read-only command and `write` for any other. */
+const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [
+  [/^(EXISTS|TYPE|DEL|UNLINK|P?EXPIRE(AT)?|PERSIST|XGROUP)$/, ['see']],
+  [/^(B?[LR]POP|LREM|XREADGROUP|XACK|X(AUTO)?CLAIM)$/, ['read']],
+  [/^(GETDEL|(IN|DE)CR(BY)?|HINCRBY)$/, ['read', 'write']],
+  [/^(XTRIM|XDEL)$/, ['configure']],
+]
+const MOVES = /^B?(LMOVE|RPOPLPUSH)$/
+
+export interface Denial {
+  readonly subject: string
+  readonly message: string
+}
+
+/** Returns the first permission that the connection's user lacks for the request. Throws an error reply for a bad key. */
+export function denialOf({ login, services: { host }, database }: Connection, request: Request): Denial | undefined {
+  const session = login.raw?.session
+  const user = session === undefined ? undefined : host.userOf(session)
+  if (!user) return undefined
+  const denial = (need: Need, subject: string) =>
+    host.may(session!, need, subject) ? undefined : { subject, message: missingPermission(user, need, subject) }
+  const command = word(request.args[0])
+  if (command === 'PUBLISH' || command === 'SPUBLISH') return denial('publish', channelOf(request.args[1]!))
+  for (const [position, key] of keysOf(request).entries()) {
+    const name = nameOf(key, database)
+    if (host.may(session!, 'queues', name)) continue
+    for (const need of needsOf(command, request, position)) {
+      const found = denial(need, name)
+      if (found !== undefined) return found
+    }
+  }
+  return undefined
+}
+
+function needsOf(name: string, { command }: Request, position: number): readonly Need[] {
+  if (MOVES.test(name)) return [position === 0 ? 'read' : 'write']
+  return (
+    exceptions.find(([commands]) => commands.test(name))?.[1] ?? [command!.flags?.includes('write') ? 'write' : 'read']
+  )
+}
+
+function keysOf({ command, args }: Request): readonly Buffer[] {
+  const { keys, flags } = command!
+  if (keys !== undefined) return args.slice(keys[0], (keys[1] < 0 ? args.length + keys[1] : keys[1]) + 1)
+  if (!flags?.includes('movablekeys')) return []
+  // In XREAD and XREADGROUP, the keys and then their ids follow STREAMS. A group or consumer may have that name too.
+  const start = word(args[1]) === 'GROUP' ? 4 : 1
+  const first = args.findIndex((arg, i) => i >= start && word(arg) === 'STREAMS') + 1
+  return first === 0 ? [] : args.slice(first, first + Math.floor((args.length - first) / 2))
+}

@@ -1,0 +1,58 @@
+/** Decides and explains `meshmq user can`, by the same rules as the cluster. */
+import type { UserInfo } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { rejectProblem } from '../../../wire/model/name-checks.ts'
+import { patternProblem } from '../../../wire/model/names.ts'
+import {
+  type DecidingPattern,
+  decidingPattern,
+  hasPlainPermission,
+  isPlainPermission,
+  missingPermission,
+  type Need,
+  type Permission,
+  patternPermissions,
+  plainPermissions,
+} from '../../../wire/model/permissions.ts'
+
+/** `delete` is no permission of its own. It can be asked for because `configure` allows it, and `queues` does not. */
+type Action = Permission | 'delete'
+
+export const canActions = [
+  ...Object.keys(patternPermissions),
+  'delete',
+  ...Object.keys(plainPermissions),
+] as readonly Action[]
+export const canKinds = ['stream', 'group'] as const
+
+export interface Decision extends Partial<DecidingPattern> {
+  readonly isAllowed: boolean
+  readonly reason: string
+}
+
+/** Throws MeshError Validation if the subject is invalid, missing or superfluous. */
+export function explain(
+  user: UserInfo,
+  action: Action,
+  subject: string | undefined,
+  kind?: (typeof canKinds)[number],
+): Decision {
+  const has = (permission: string) => ({ isAllowed: true, reason: `'${user.user}' has the right '${permission}'` })
+  if (isPlainPermission(action)) {
+    if (subject !== undefined)
+      throw new MeshError('Validation', `'${action}' applies to the whole cluster, and takes no name`)
+    if (!hasPlainPermission(user.rights, action))
+      return { isAllowed: false, reason: missingPermission(user.user, action) }
+    return has(([action, 'manage', 'admin'] as const).find((each) => user.rights[each])!)
+  }
+  if (subject === undefined) throw new MeshError('Validation', `name the topic or queue for which to check '${action}'`)
+  rejectProblem(patternProblem(subject))
+  if (action === 'delete' && user.rights.manage) return has('manage')
+  // `write` for a stream includes `publish` for the topic that has the stream's name.
+  const isOwnTopic = action === 'publish' && kind === 'stream'
+  const need: Need = isOwnTopic ? 'publishTo stream' : kind === undefined ? action : `${action} ${kind}`
+  const found = decidingPattern(user, need, subject)
+  if (found === undefined) return { isAllowed: false, reason: missingPermission(user.user, action, subject) }
+  const reason = `the ${found.isDenied ? 'denied ' : ''}pattern '${found.pattern}' of '${found.permission}' matches '${subject}'`
+  return { isAllowed: !found.isDenied, reason, ...found }
+}
