@@ -28,6 +28,8 @@ export class StreamFiles {
    */
   readonly #synced = new Set<string>()
   #mayExist: boolean
+  /** Whether this process has made sure that the directory exists and is durable. */
+  #hasDirectory = false
   #isClosed = false
   #writtenBytes = 0
 
@@ -110,8 +112,15 @@ export class StreamFiles {
   async #create(name: string): Promise<File> {
     const path = join(this.#directory, name)
     this.#mayExist = true
-    await ensureDirectory(this.#files, this.#directory)
-    const file = (await unlessMissing(this.#files.open(path))) ?? (await this.#files.open(path, { create: true }))
+    const open = async () =>
+      (await unlessMissing(this.#files.open(path))) ?? (await this.#files.open(path, { create: true }))
+    // `ensureDirectory` lists the directory, which may have tens of thousands of files. So it is called only if needed.
+    let file = this.#hasDirectory ? await unlessMissing(open()) : undefined
+    if (file === undefined) {
+      await ensureDirectory(this.#files, this.#directory)
+      this.#hasDirectory = true
+      file = await open()
+    }
     await this.#files.syncDirectory(this.#directory)
     this.#synced.add(name)
     // Close any descriptor that is open for reading under this name, since it may belong to a file that was deleted.
