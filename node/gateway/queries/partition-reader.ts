@@ -25,6 +25,7 @@ import {
 import { codecOf } from '../../record-batches/format.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { isSkippedWhole, readDecoded } from '../../streams/decoded-read.ts'
+import { PartitionWatch, type StreamListener } from '../../streams/partition-watch.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
@@ -69,11 +70,7 @@ export class PartitionReader {
   readonly #options: PartitionReaderOptions
   /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
-  /**
-   * For each stream, the callbacks of its waiting readers. If a callback gets `isOver`, its reader must stop waiting
-   * even without new messages.
-   */
-  readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
+  readonly #watch = new PartitionWatch(() => this.#options.replica.machine.streams)
 
   constructor(options: PartitionReaderOptions) {
     this.#options = options
@@ -187,22 +184,23 @@ export class PartitionReader {
   }
 
   /** Calls `onChange` after each change of the stream, and with true when the node stops. Returns a cancel function. */
-  watch(name: string, onChange: (isOver: boolean) => void): () => void {
-    const waiting = this.#waiting.get(name) ?? new Set()
-    this.#waiting.set(name, waiting.add(onChange))
-    return () => {
-      if (waiting.delete(onChange) && waiting.size === 0) this.#waiting.delete(name)
-    }
+  watch(name: string, onChange: StreamListener): () => void {
+    return this.#watch.add(name, onChange)
   }
 
   /** Wakes the stream's waiting readers. Call it when the stream has new messages or was deleted. */
-  wake(name: string, isOver = false): void {
-    for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
+  wake(name: string): void {
+    this.#watch.notify(name)
+  }
+
+  /** Wakes all waiting readers. Call it when an installed checkpoint has replaced the state. */
+  wakeAll(): void {
+    this.#watch.notifyAll(false)
   }
 
   /** Ends the long polls of all readers that wait for new messages in a stream. */
   stop(): void {
-    for (const name of [...this.#waiting.keys()]) this.wake(name, true)
+    this.#watch.notifyAll(true)
   }
 
   #viewOf(stream: string, partition: number): PartitionView {

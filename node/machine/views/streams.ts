@@ -4,7 +4,7 @@
  */
 
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
-import type { GroupStats, StreamCounts, StreamCursor } from '../../../wire/model/stream.ts'
+import type { GroupStats, StreamCounts, StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
 import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
 import { consumerGroupStats } from '../queries/consumer-groups.ts'
@@ -20,6 +20,17 @@ import type { State, Stream } from '../state/state.ts'
 import type { StreamTotals } from '../stream/totals.ts'
 import { View } from './view.ts'
 
+interface StreamOffsets {
+  readonly id: number
+  readonly partitions: readonly {
+    readonly first: number
+    readonly stable: number
+    readonly next: number
+    /** A compacted partition has its first offset here. */
+    readonly compacted: { readonly first: number } | undefined
+  }[]
+}
+
 export class StreamsView extends View {
   readonly info = this.#byName(streamInfoOf)
   readonly counts = this.#byName(streamCountsOf)
@@ -32,6 +43,8 @@ export class StreamsView extends View {
   readonly partition = this.#byName(
     (stream, number: number) => stream.partitions[number] && new PartitionView(this.state, stream, number),
   )
+  /** The id of the stream, and the offsets of its partitions. Do not keep them beyond the next entry. */
+  readonly partitionsOf = this.#byName((stream): StreamOffsets => stream)
   /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>
     kind === 'store' ? { get: compacted!.get.bind(compacted), keys: keysFrom.bind(undefined, compacted!) } : undefined,
@@ -54,6 +67,10 @@ export class StreamsView extends View {
   readonly planCopies = this.query(planCopies)
   /** All streams, sorted by name. */
   readonly allInfo = this.query(({ streams }) => [...streams.keys()].sort().map((name) => this.info(name)!))
+  /** The names that come after `after`, sorted. */
+  readonly namesAfter = this.query(({ streams }, after: string) =>
+    [...streams.keys()].filter((name) => name > after).sort(),
+  )
   /** All streams, in the order in which they were made. */
   readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
   /** The segments of all streams. */
@@ -77,6 +94,11 @@ export class StreamsView extends View {
   /** All streams, in the order in which they were made. Streams may come and go while they are listed. */
   *allCounts(): IterableIterator<StreamCounts> {
     for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
+  }
+
+  /** Like `allCounts`, with the details of each stream. */
+  *eachInfo(): IterableIterator<StreamInfo> {
+    for (const stream of this.state.streams.values()) yield streamInfoOf(stream)
   }
 
   /** Wraps `read`, which takes a stream, as a query that takes its name and returns undefined for an unknown name. */
