@@ -17,6 +17,7 @@ export type {
   ProbeResult,
   RaftMetrics,
   StateMetrics,
+  StreamMetrics,
   StreamsMetrics,
   TrafficMetrics,
 } from './source.ts'

@@ -213,8 +213,8 @@ export interface StreamsMetrics {
    * A generator that computes, in short steps, the metrics of each Kafka or Redis group for each stream that it reads.
    */
   readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
-  /** All streams. The cluster's limit `partitions` bounds their number. */
-  readonly all: readonly StreamMetrics[]
+  /** A generator that computes the metrics of all streams in short steps. */
+  readonly all: Generator<undefined, readonly StreamMetrics[]>
   /** The number of batches of delayed messages that wait in all streams, up to `limits.delayedBatchesMax`. */
   readonly delayedBatches: number
   /** The number of dead letters whose destination is a stream, and which the leader has not appended to it yet. */

@@ -19,11 +19,9 @@ const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
   messages_delayed: ['delayed', 'Delayed messages, which have no offset yet'],
 }
 
-export async function addStreams(
-  registry: Registry,
-  { all, groups, consumerGroups: steps, delayedBatches, waitingDeadLetters, segments, segmentBytes }: StreamsMetrics,
-  seriesMax: number,
-): Promise<void> {
+export async function addStreams(registry: Registry, metrics: StreamsMetrics, seriesMax: number): Promise<void> {
+  const { groups, delayedBatches, waitingDeadLetters, segments, segmentBytes } = metrics
+  const all = await runInSlices(systemClock, metrics.all)
   const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
   const rest = sorted.slice(seriesMax)
   const samples = (field: Field) =>
@@ -45,7 +43,7 @@ export async function addStreams(
   addGauge(registry, 'meshmq_stream_dead_letters_waiting', 'Dead letters on their way to streams', waitingDeadLetters)
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
-  const consumerGroups = await runInSlices(systemClock, steps)
+  const consumerGroups = await runInSlices(systemClock, metrics.consumerGroups)
   addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
   addMissed(registry, groups, consumerGroups, seriesMax)
   addKeys(registry, all, seriesMax)

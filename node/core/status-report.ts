@@ -15,6 +15,7 @@ import type {
   NodeStatus,
   ProbeResult,
   StateMetrics,
+  StreamMetrics,
   StreamsMetrics,
   TrafficMetrics,
 } from '../admin/index.ts'
@@ -314,16 +315,6 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
 }
 
 function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
-  const all = machine.streams
-    .allInfo()
-    .map(({ stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity }) => ({
-      name: stream,
-      messages: messageCount(partitions),
-      bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
-      delayed,
-      appended: partitions.reduce((sum, { next }) => sum + next, 0),
-      ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
-    }))
   const { delayedRanges, segments, pages } = machine.streams.totals
   const groups = Array.from(
     machine.streamGroups.stats(),
@@ -339,7 +330,7 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
     },
   )
   return {
-    all,
+    all: streamMetrics(machine),
     groups,
     consumerGroups: consumerGroupMetrics(machine, nowMs),
     delayedBatches: delayedRanges,
@@ -347,6 +338,30 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
     segments,
     segmentBytes: pages * PAGE_BYTES,
   }
+}
+
+/** The metrics of streams are computed in steps, between which other work can run. A step has about this many partitions. */
+const STEP_PARTITIONS = 1_000
+
+function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
+  // A stream is listed twice if it is deleted and created again between two steps.
+  const all = new Map<string, StreamMetrics>()
+  let visited = 0
+  for (const { stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity } of machine.streams.eachInfo()) {
+    all.set(stream, {
+      name: stream,
+      messages: messageCount(partitions),
+      bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+      delayed,
+      appended: partitions.reduce((sum, { next }) => sum + next, 0),
+      ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
+    })
+    visited += partitions.length
+    if (visited < STEP_PARTITIONS) continue
+    visited = 0
+    yield
+  }
+  return [...all.values()]
 }
 
 /**

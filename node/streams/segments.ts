@@ -165,7 +165,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    */
   start(): void {
     const { machine } = this.#options
-    if (machine.streams.allInfo().length === 0) return
+    if (machine.streams.count === 0) return
     this.#startUpkeep()
     this.#checkSizes(machine.streams.segments()).catch(this.#onFatal)
   }
@@ -226,7 +226,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   checkpointed(): void {
-    if (this.#stopSweeping === undefined && this.#options.machine.streams.allInfo().length > 0) this.#startUpkeep()
+    if (this.#stopSweeping === undefined && this.#options.machine.streams.count > 0) this.#startUpkeep()
     this.#maySweep = true
     this.#sweep().catch(this.#onFatal)
   }
