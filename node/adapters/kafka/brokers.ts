@@ -108,6 +108,7 @@ export class Brokers {
  * loss of a broker moves only that broker's subjects.
  */
 export function brokerFor(brokers: readonly Broker[], subject: string): Broker | undefined {
+  if (brokers.length === 1) return brokers[0]
   let [best, bestScore] = [undefined as Broker | undefined, -1]
   for (const broker of brokers) {
     const score = createHash('sha1').update(`${broker.nodeId} ${subject}`).digest().readUInt32BE()

@@ -7,7 +7,6 @@ import { type Field, NO_UUID } from './types.ts'
  * truncated in a response.
  */
 const STRING_BYTES_MAX = 32_767
-const SIZES = { int8: 1, int16: 2, int32: 4 } as const
 const NO_BYTES = Buffer.alloc(0)
 
 export interface Layout {
@@ -23,27 +22,57 @@ export interface ElementLimits {
 
 const NO_LIMITS: ElementLimits = { inOne: Number.POSITIVE_INFINITY, inAll: Number.POSITIVE_INFINITY }
 
-function isIn({ from = 0, to = Number.POSITIVE_INFINITY }: Field, { version }: Layout): boolean {
-  return from <= version && version <= to
+/**
+ * A field as one version of a message has it. A Fetch may have tens of thousands of structures, and V8 reads these
+ * uniform objects several times faster than the fields of the specification, whose properties vary.
+ */
+interface VersionedField {
+  readonly name: string
+  /** The type of the value, or of each element of an array. */
+  readonly type: Extract<Field['type'], string> | 'structure'
+  /** The fields of a structure. Empty for other types. */
+  readonly fields: readonly VersionedField[]
+  readonly isArray: boolean
+  /** Whether this version has the field. */
+  readonly isPresent: boolean
+  readonly isNullable: boolean
+  readonly initial: unknown
 }
 
-function isNullable({ nullableFrom = Number.POSITIVE_INFINITY }: Field, { version }: Layout): boolean {
-  return nullableFrom <= version
+const versioned = new WeakMap<readonly Field[], (readonly VersionedField[])[]>()
+
+function inVersion(fields: readonly Field[], version: number): readonly VersionedField[] {
+  const byVersion = versioned.get(fields) ?? []
+  versioned.set(fields, byVersion)
+  byVersion[version] ??= fields.map(({ name, type, isArray, from, to, nullableFrom, initial }) => ({
+    name,
+    type: typeof type === 'string' ? type : 'structure',
+    fields: typeof type === 'string' ? [] : inVersion(type, version),
+    isArray: isArray === true,
+    isPresent: (from ?? 0) <= version && version <= (to ?? version),
+    isNullable: nullableFrom !== undefined && nullableFrom <= version,
+    initial,
+  }))
+  return byVersion[version]
 }
 
 /** A nullable structure begins with a byte that is negative for null. */
-function isNullableStructure(field: Field, layout: Layout): boolean {
-  return typeof field.type !== 'string' && !field.isArray && isNullable(field, layout)
+function isNullableStructure({ type, isArray, isNullable }: VersionedField): boolean {
+  return isNullable && type === 'structure' && !isArray
 }
 
-function emptyOf({ type, isArray }: Field): unknown {
+function sizeOf(type: 'int8' | 'int16' | 'int32'): 1 | 2 | 4 {
+  return type === 'int32' ? 4 : type === 'int16' ? 2 : 1
+}
+
+function emptyOf({ type, isArray }: VersionedField): unknown {
   if (isArray) return []
-  if (typeof type !== 'string') return {}
+  if (type === 'structure') return {}
   if (type === 'bytes' || type === 'records') return NO_BYTES
   return type === 'string' ? '' : type === 'uuid' ? NO_UUID : type === 'bool' ? false : 0
 }
 
-function initialOf(field: Field): unknown {
+function initialOf(field: VersionedField): unknown {
   return field.initial === undefined ? emptyOf(field) : field.initial
 }
 
@@ -61,9 +90,12 @@ export class StructureReader {
   }
 
   read(fields: readonly Field[]): Record<string, unknown> {
+    return this.#structure(inVersion(fields, this.#layout.version))
+  }
+
+  #structure(fields: readonly VersionedField[]): Record<string, unknown> {
     const structure: Record<string, unknown> = {}
-    for (const field of fields)
-      structure[field.name] = isIn(field, this.#layout) ? this.#field(field) : initialOf(field)
+    for (const field of fields) structure[field.name] = field.isPresent ? this.#field(field) : initialOf(field)
     this.skipTags()
     return structure
   }
@@ -76,11 +108,14 @@ export class StructureReader {
     }
   }
 
-  #field(field: Field): unknown {
-    if (isNullableStructure(field, this.#layout) && this.#from.int(1) < 0) return null
+  #field(field: VersionedField): unknown {
+    if (isNullableStructure(field) && this.#from.int(1) < 0) return null
     if (!field.isArray) return this.#element(field)
     const length = this.#length(field, 4)
-    return length === null ? null : Array.from({ length: this.#count(length) }, () => this.#element(field))
+    if (length === null) return null
+    const elements: unknown[] = []
+    for (let left = this.#count(length); left > 0; left--) elements.push(this.#element(field))
+    return elements
   }
 
   #count(elements: number): number {
@@ -92,13 +127,13 @@ export class StructureReader {
     return elements
   }
 
-  #element(field: Field): unknown {
+  #element(field: VersionedField): unknown {
     const [{ type }, from] = [field, this.#from]
-    if (typeof type !== 'string') return this.read(type)
+    if (type === 'structure') return this.#structure(field.fields)
     if (type === 'bool') return from.int(1) !== 0
     if (type === 'int64') return from.int64()
     if (type === 'uuid') return from.take(16).toString('hex')
-    if (type !== 'string' && type !== 'bytes' && type !== 'records') return from.int(SIZES[type])
+    if (type !== 'string' && type !== 'bytes' && type !== 'records') return from.int(sizeOf(type))
     const length = this.#length(field, type === 'string' ? 2 : 4, !field.isArray)
     if (length === null) return null
     if (type !== 'string') return from.take(length)
@@ -106,10 +141,10 @@ export class StructureReader {
     return from.bytes.toString('utf8', from.skip(length), from.at)
   }
 
-  #length(field: Field, size: 2 | 4, mayBeNull = true): number | null {
+  #length(field: VersionedField, size: 2 | 4, mayBeNull = true): number | null {
     const length = this.#layout.isFlexible ? this.#from.uvarint() - 1 : this.#from.int(size)
     if (length >= 0) return length
-    if (mayBeNull && isNullable(field, this.#layout)) return null
+    if (mayBeNull && field.isNullable) return null
     throw new DecodeError(`the field '${field.name}' is null`)
   }
 }
@@ -130,38 +165,51 @@ export class StructureWriter {
   }
 
   write(fields: readonly Field[], structure: Readonly<Record<string, unknown>>): void {
+    this.#structure(inVersion(fields, this.#layout.version), structure)
+  }
+
+  #structure(fields: readonly VersionedField[], structure: Readonly<Record<string, unknown>>): void {
     for (const field of fields) {
-      if (!isIn(field, this.#layout)) continue
+      if (!field.isPresent) continue
       const given = structure[field.name]
       // An absent error message must be null, because clients treat an empty string as an error.
       const value = given !== undefined ? given : field.name === 'errorMessage' ? null : initialOf(field)
-      if (isNullableStructure(field, this.#layout)) {
+      if (isNullableStructure(field)) {
         this.#out.int(1, value === null ? -1 : 1)
         if (value !== null) this.#field(field, value)
       } else if (value !== null) this.#field(field, value)
-      else if (isNullable(field, this.#layout)) this.#length(-1, field.type === 'string' && !field.isArray ? 2 : 4)
+      else if (field.isNullable) this.#length(-1, field.type === 'string' && !field.isArray ? 2 : 4)
       else this.#field(field, emptyOf(field))
     }
     if (this.#layout.isFlexible) this.#out.uvarint(0)
   }
 
-  #field(field: Field, value: unknown): void {
+  #field(field: VersionedField, value: unknown): void {
     if (!field.isArray) return this.#element(field, value)
     this.#length((value as unknown[]).length, 4)
     for (const element of value as unknown[]) this.#element(field, element)
   }
 
-  #element({ type }: Field, value: unknown): void {
+  #element({ type, fields }: VersionedField, value: unknown): void {
     const out = this.#out
-    if (typeof type !== 'string') return this.write(type, value as Record<string, unknown>)
+    if (type === 'structure') return this.#structure(fields, value as Record<string, unknown>)
     if (type === 'bool') return out.byte(Number(value))
     if (type === 'int64') return out.int64(value as number)
     if (type === 'uuid') return out.put(Buffer.from(value as string, 'hex'))
-    if (type !== 'string' && type !== 'bytes' && type !== 'records') return out.int(SIZES[type], value as number)
-    const bytes = type === 'string' ? Buffer.from(value as string).subarray(0, STRING_BYTES_MAX) : (value as Buffer)
-    this.#length(bytes.length, type === 'string' ? 2 : 4)
+    if (type !== 'string' && type !== 'bytes' && type !== 'records') return out.int(sizeOf(type), value as number)
+    if (type === 'string') return this.#string(value as string)
+    const bytes = value as Buffer
+    this.#length(bytes.length, 4)
     if (type === 'records') this.#onRecords(bytes)
     else out.put(bytes)
+  }
+
+  #string(text: string): void {
+    const length = Buffer.byteLength(text)
+    this.#length(Math.min(length, STRING_BYTES_MAX), 2)
+    if (length > STRING_BYTES_MAX) return this.#out.put(Buffer.from(text).subarray(0, STRING_BYTES_MAX))
+    const at = this.#out.reserve(length)
+    this.#out.bytes.write(text, at)
   }
 
   #length(length: number, size: 2 | 4): void {

@@ -1,5 +1,7 @@
 /** ListOffsets: the first and last offset of a partition, or the first record at or after a timestamp. */
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream } from '../topics/names.ts'
@@ -41,12 +43,16 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
     return found.offset === undefined ? await search(context, stream, partition, 0, end, true) : found
   }
   const answers = []
+  const slice = new TimeSlice(systemClock)
   for (const { name, partitions } of topics) {
     const results = []
     for (const { partitionIndex, timestamp } of partitions) {
       // Retention may remove records during the search. NOT_LEADER_OR_FOLLOWER makes the client repeat the request.
       const errors = { ...readErrors, OffsetGone: Code.notLeaderOrFollower }
       results.push({ partitionIndex, ...(await attempt(() => find(name, partitionIndex, timestamp), errors)) })
+      if (!slice.isOver) continue
+      await nextTurn(systemClock)
+      slice.begin()
     }
     answers.push({ name, partitions: results })
   }
