@@ -48,6 +48,7 @@ const projects = [
       'bench/**/*',
       'jepsen/{cluster,files,workers,workloads}/**/*',
       'jepsen/end-to-end',
+      'machine/highest-limits',
       'sim/{selftest,sim}',
       'system/{mutations,system}',
     ),

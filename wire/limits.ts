@@ -213,8 +213,11 @@ export const limits = {
   membersPerConsumerGroupMax: 1_000,
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
-  /** Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. */
-  memberDataBytesMax: 64 * 1024,
+  /**
+   * Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. Before
+   * machine version 6 the limit is lower.
+   */
+  memberDataBytesMax: 512 * 1024,
   /** The committed offsets of all Kafka consumer groups, and the characters of one offset's metadata. */
   committedOffsetsMax: 200_000,
   offsetMetadataCharactersMax: 4_096,

@@ -215,8 +215,10 @@ export class Admin {
   async streams(options: StatsOptions = {}): Promise<StreamStats[]> {
     rejectUnknown('streams', options, STATS_OPTIONS)
     const query = { consistent: flag('consistent', options.consistent, false) }
-    const streams = await optionalQuery(this.#session.requests, 'streams', query, options.signal)
-    return (streams as StreamInfo[]).map(streamStatsOf)
+    const streams = await readAllPages<StreamInfo>((after) =>
+      optionalQuery(this.#session.requests, 'streams', { ...query, after }, options.signal),
+    )
+    return streams.map(streamStatsOf)
   }
 
   /**

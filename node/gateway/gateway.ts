@@ -326,6 +326,7 @@ export class Gateway implements ClientEffects {
     }
     this.#unclaimed = { upToNonce: this.#nonces, attachments: unclaimed }
     for (const effect of all) this.perform(effect)
+    this.#queries.partitions.wakeAll()
     this.#checkLogins()
     this.#checkPending()
   }

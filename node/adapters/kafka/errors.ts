@@ -51,6 +51,7 @@ export const Code = {
   nonEmptyGroup: 68,
   groupIdNotFound: 69,
   fetchSessionIdNotFound: 70,
+  invalidFetchSessionEpoch: 71,
   unsupportedCompressionType: 76,
   memberIdRequired: 79,
   groupMaxSizeReached: 81,

@@ -6,6 +6,7 @@ import { attempt, Code, type Translation } from './errors.ts'
 import { codeOf, permittedGroup, send } from './groups/commands.ts'
 import { commit, commitErrors, findAll } from './groups/offsets.ts'
 import type { Handler, RequestContext } from './request-context.ts'
+import { commandParts } from './slices.ts'
 import { mayProduce } from './topics/names.ts'
 
 /**
@@ -63,7 +64,8 @@ export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request,
     found.map(({ stream = '', partitionIndex: number }) => [`${number} ${stream}`, [stream, number] as const]),
   )
   const add = async () => {
-    await context.raw.command({ type: 'addToTransaction', name, producer, epoch, partitions: [...distinct.values()] })
+    for (const partitions of commandParts([...distinct.values()]))
+      await context.raw.command({ type: 'addToTransaction', name, producer, epoch, partitions })
   }
   const isComplete = found.every(({ stream }) => stream !== undefined)
   const shared = isComplete ? await codeOf(add, translationFor(context, 2)) : Code.operationNotAttempted

@@ -108,8 +108,11 @@ export interface SessionView {
     | undefined
   /** Like `partition`, for a session that may read the stream. */
   readablePartition(stream: string, number: number): ReturnType<SessionView['partition']>
-  /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
-  watchStream(stream: string, onChange: () => void): () => void
+  /**
+   * Calls `onChange` after each change of the stream, with the partitions that have changed if they are known. Returns a
+   * function that stops watching.
+   */
+  watchStream(stream: string, onChange: (isOver: boolean, partitions?: readonly number[]) => void): () => void
 
   // The five stream reads below may also reject with NotFound or OffsetGone, and with Overloaded while the node fetches
   // the messages from a peer.

@@ -19,7 +19,7 @@ import {
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
-import type { StreamCursor } from '../../../wire/model/stream.ts'
+import type { StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
 import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
 import type {
@@ -69,10 +69,12 @@ const LARGE_ANSWERS: readonly Query['what'][] = [
   'definitions',
 ]
 /**
- * A page of the listings `queues`, `exchanges` and `consumerGroups` ends before its estimated size exceeds this. A page
- * has at least one row, so a single large row can make it larger.
+ * A page of the listings `queues`, `exchanges`, `streams` and `consumerGroups` ends before its estimated size exceeds
+ * this. A page has at least one row, so a single large row can make it larger.
  */
 const PAGE_BYTES_MAX = 1024 * 1024
+/** The most streams in a page, which bounds the time that it takes. */
+const PAGE_STREAMS_MAX = 1_000
 /** The most consumers in one answer to the query `consumers`. */
 const CONSUMERS_MAX = 1_000
 /** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
@@ -403,7 +405,7 @@ export class Queries implements QueryHandler {
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
       case 'streams':
-        return machine.streams.allInfo().filter(({ stream }) => permissions.seesStream(stream))
+        return listOf(streamRows(machine, permissions, query.after), query)
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, permissions, query), query)
       case 'schedules':
@@ -434,13 +436,13 @@ function refuse(session: ClientSession, { id }: Query, { code, message }: MeshEr
 
 interface Listed {
   readonly name: string
-  readonly row: QueueStats | ExchangeRow | readonly ConsumerGroupStats[]
+  readonly row: QueueStats | ExchangeRow | StreamInfo | readonly ConsumerGroupStats[]
   /** A lower bound of the row's encoded size. */
   readonly bytes: number
 }
 
 function isPaged({ what, after }: Query): boolean {
-  return (what === 'queues' || what === 'exchanges' || what === 'consumerGroups') && after !== undefined
+  return after !== undefined && ['queues', 'exchanges', 'streams', 'consumerGroups'].includes(what)
 }
 
 /**
@@ -454,7 +456,8 @@ function listOf(listed: Iterable<Listed>, query: Query): unknown {
   for (const { name, row, bytes } of listed) {
     total += bytes
     if (!isPaged(query) && total > ANSWER_BYTES_MAX) throw tooLong()
-    if (isPaged(query) && total > PAGE_BYTES_MAX && next !== undefined) return { rows, next }
+    const isFull = total > PAGE_BYTES_MAX || (query.what === 'streams' && rows.length === PAGE_STREAMS_MAX)
+    if (isPaged(query) && isFull && next !== undefined) return { rows, next }
     rows.push(row)
     next = name
   }
@@ -468,6 +471,16 @@ function* queueRows(machine: Machine, permissions: QueryPermissions, after = '')
     let bytes = STATS_BYTES_MIN + name.length
     for (const binding of row.bindings) bytes += binding.length
     for (const source of row.boundTo ?? []) bytes += lengthOf(source)
+    yield { name, row, bytes }
+  }
+}
+
+function* streamRows(machine: Machine, permissions: QueryPermissions, after = ''): Iterable<Listed> {
+  for (const name of machine.streams.namesAfter(after)) {
+    if (!permissions.seesStream(name)) continue
+    const row = machine.streams.info(name)!
+    let bytes = STATS_BYTES_MIN + name.length + ROUTE_BYTES_MIN * row.partitions.length
+    for (const binding of row.bindings) bytes += binding.length
     yield { name, row, bytes }
   }
 }

@@ -60,16 +60,23 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
  * Seals the older half of each partition's tail that has at least half the average size, in ranges or in bytes. That
  * frees about a quarter of all tails' total size, or more. Sealing them together is cheaper: their messages often share
  * log entries, and a node reads each entry once for all seals of a pass.
+ *
+ * If there are more such tails than a stream may have partitions, only that many of the longest are sealed. That bounds
+ * the work of the entry, and the number of files for which a reader may have to wait.
  */
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state
-  const partitions = [...streams.values()].reduce((sum, stream) => sum + stream.partitions.length, 0)
-  const [rangesMin, bytesMin] = [streamTotals.tailRanges / partitions / 2, streamTotals.tailBytes / partitions / 2]
+  const { partitions, tailRanges, tailBytes } = streamTotals
+  const [rangesMin, bytesMin] = [tailRanges / partitions / 2, tailBytes / partitions / 2]
+  const long: { stream: Stream; number: number; size: number }[] = []
   for (const stream of streams.values()) {
     for (const [number, { tail }] of stream.partitions.entries()) {
-      if (tail.ranges >= rangesMin || tail.recordBytes >= bytesMin) sealOlderHalf(context, stream, number)
+      if (tail.ranges < rangesMin && tail.recordBytes < bytesMin) continue
+      long.push({ stream, number, size: tailRanges > ALL_TAILS_RANGES_MAX ? tail.ranges : tail.recordBytes })
     }
   }
+  if (long.length > limits.partitionsMax) long.sort((a, b) => b.size - a.size)
+  for (const { stream, number } of long.slice(0, limits.partitionsMax)) sealOlderHalf(context, stream, number)
 }
 
 /** Seals the older half of a tail. The newer half stays, so that readers near the end need no segment file. */

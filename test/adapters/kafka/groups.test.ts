@@ -93,7 +93,7 @@ describe('the members of a group', () => {
     expect(await codeOf({ sessionTimeoutMs: 5_999 })).toBe(Code.invalidSessionTimeout)
     expect(await codeOf({ memberId: 'stranger' })).toBe(Code.unknownMemberId)
     expect(await codeOf({}, 'sticky')).toBe(Code.inconsistentGroupProtocol)
-    for (const bytes of [70_000, 1_500_000])
+    for (const bytes of [600_000, 1_500_000])
       expect(await codeOf({ metadata: Buffer.alloc(bytes) })).toBe(Code.messageTooLarge)
     expect(await first.client.call('ConsumerGroupHeartbeat', { groupId })).toMatchObject({
       errorCode: Code.unsupportedVersion,

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import {
+  ALL_TAILS_BYTES_MAX,
   ALL_TAILS_RANGES_MAX,
   ROUTING_PER_ENTRY_MAX,
   WORK_PER_ENTRY_MAX,
@@ -104,6 +105,29 @@ describe('all streams together', () => {
     expect(machine.streams.totals.segments).toBe(100)
     expect(machine.streams.totals.tailRanges / ALL_TAILS_RANGES_MAX).toBeCloseTo(0.5)
     expect(machine.inspect(brokenInvariants)).toEqual([])
+  })
+
+  it('seal only the longest tails at once when there are more than a stream may have', () => {
+    const { world, client } = streamScene(new World())
+    const count = 3 * limits.partitionsMax
+    const isLong = (i: number) => i % 3 === 2
+    for (let i = 0; i < count; i++)
+      client.control({
+        type: 'declareStream',
+        stream: `s.${i}`,
+        retention: {},
+        bind: isLong(i) ? ['t', 'more'] : ['t'],
+      })
+    const sealsOf = (topic: string, size: number) =>
+      world.apply({ ...client.publishFrame(topic), sizes: [size] }).filter((effect) => effect.type === 'seal')
+    expect(sealsOf('more', 10_000)).toEqual([])
+    const sealed = sealsOf('t', Math.ceil((ALL_TAILS_BYTES_MAX - 10_000 * limits.partitionsMax) / count))
+    expect(sealed).toHaveLength(limits.partitionsMax)
+    const withSegments = world.machine.inspect(({ streams }) =>
+      [...streams.values()].flatMap(({ partitions }, i) => (partitions[0]!.segments.length > 0 ? [i] : [])),
+    )
+    expect(withSegments.filter(isLong).length).toBeGreaterThan(0.99 * limits.partitionsMax)
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 })
 

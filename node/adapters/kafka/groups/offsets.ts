@@ -6,6 +6,7 @@ import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
+import { commandParts, mapInSlices } from '../slices.ts'
 import { findStream, streamNameOf, topicOf } from '../topics/names.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
 
@@ -40,7 +41,10 @@ export const offsetCommit: Handler<'OffsetCommit'> = (request, context) => {
   )
 }
 
-/** Serves OffsetCommit and TxnOffsetCommit. The partitions without an error of their own are committed atomically. */
+/**
+ * Serves OffsetCommit and TxnOffsetCommit. The partitions without an error of their own are committed atomically, up to
+ * `limits.partitionsMax` at a time. If one part fails, all get its error, and the client commits them again.
+ */
 export async function commit(
   request: Omit<Request<'OffsetCommit'>, 'retentionTimeMs'>,
   context: RequestContext,
@@ -63,7 +67,8 @@ export async function commit(
       if (stream === undefined || each.rejection !== undefined) continue
       offsets.set(`${partition} ${stream}`, { stream, partition, offset, metadata: committedMetadata ?? '' })
     }
-    await store({ ...identity, generation: request.generationIdOrMemberEpoch, offsets: [...offsets.values()] })
+    for (const part of commandParts([...offsets.values()]))
+      await store({ ...identity, generation: request.generationIdOrMemberEpoch, offsets: part })
   }, translation)
   return {
     topics: topics.map(({ name, partitions }) => ({
@@ -90,7 +95,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   if (context.version >= GROUPS_FROM) {
     const requested = [...new Map(request.groups.map((each) => [each.groupId, each])).values()]
     return {
-      groups: await Promise.all(requested.map(async (each) => ({ groupId: each.groupId, ...(await fetch(each)) }))),
+      groups: await mapInSlices(requested, async (each) => ({ groupId: each.groupId, ...(await fetch(each)) })),
     }
   }
   const fetched = await fetch(request)
@@ -127,7 +132,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
         }),
       }))
       const { generation } = group
-      await send(context, { type: 'deleteOffsets', group: name, generation, partitions: [...deleted.values()] })
+      for (const partitions of commandParts([...deleted.values()]))
+        await send(context, { type: 'deleteOffsets', group: name, generation, partitions })
       return { topics }
     },
     // `StaleGeneration` and `NotFound` mean that the group or a topic has changed since the replica was read. They map
@@ -159,11 +165,10 @@ export function findAll<Requested extends { readonly partitionIndex: number }>(
     }
     return { ...requested, ...(await attempt(named, groupErrors)) }
   }
-  return Promise.all(
-    topics.map(async ({ name, partitions }) => ({
-      name,
-      partitions: await Promise.all(partitions.map((each) => find(name, each))),
-    })),
+  return mapInSlices(
+    topics,
+    async ({ name, partitions }) => ({ name, partitions: await mapInSlices(partitions, (each) => find(name, each)) }),
+    ({ partitions }) => partitions.length,
   )
 }
 

@@ -7,6 +7,7 @@ import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
+import { mapInSlices } from '../slices.ts'
 import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
 import { checkVisible, mayProduce, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
@@ -25,16 +26,17 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   const [findById, create] = [topicFinder(context), mayCreate ? topicCreator(context) : undefined]
   const found = isAll
     ? visibleTopics(context)
-    : await Promise.all(requested.map((each) => findTopic(context, each, findById, create)))
+    : await mapInSlices(requested, (each) => findTopic(context, each, findById, create))
   const brokers = await liveBrokers(context)
   const { replicas } = context.brokers
-  const topics = found.map((each) => {
+  const describe = (each: (typeof found)[number]) => {
     if ('errorCode' in each) return each
     const [name, stream] = each
     const operations = request.includeTopicAuthorizedOperations ? topicOperations(context, stream) : undefined
     const partitions = partitionsOf(stream, brokers, replicas)
     return { name, topicId: topicIdOf(context, stream), partitions, topicAuthorizedOperations: operations }
-  })
+  }
+  const topics = await mapInSlices(found, describe, (each) => ('errorCode' in each ? 1 : 1 + each[1].partitions))
   const clusterAuthorizedOperations = request.includeClusterAuthorizedOperations
     ? clusterOperations(context)
     : undefined

@@ -1,4 +1,7 @@
-/** Kafka's consumer groups in a checkpoint. Each protocol of a member has its own row, which bounds the size of rows. */
+/**
+ * Kafka's consumer groups in a checkpoint. To bound the size of rows, each protocol of a member has its own row, and long
+ * metadata and assignments continue in further rows.
+ */
 import { consumerGroupStates } from '../../../../wire/model/consumer-group.ts'
 import { flatMap, map } from '../../checkpoint/capture-steps.ts'
 import {
@@ -9,6 +12,7 @@ import {
   oneOf,
   optional,
   real,
+  since,
   streamByName,
   text,
   timer,
@@ -17,9 +21,27 @@ import { ensure, present } from '../../checkpoint/format.ts'
 import { progressColumns } from '../../checkpoint/streams/groups.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import { addKafkaGroup } from '../rules/group-lifecycle.ts'
+import type { Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
 
 const groupByName = byName('consumer group', (name, state) => groupNamed(state, name))
+
+/** The most characters of a member's metadata or assignment in one row. Before machine version 6, none has more. */
+const PART_CHARACTERS = 96 * 1024
+/** What a row of `memberProtocols` holds: a protocol, or the next part of the last protocol's metadata or of the assignment. */
+const PARTS = ['protocol', 'moreMetadata', 'moreAssignment'] as const
+
+function* protocolRows({ number: member, protocols, assignment }: Member) {
+  function* restOf(data: string, part: (typeof PARTS)[number]) {
+    for (let at = PART_CHARACTERS; at < data.length; at += PART_CHARACTERS)
+      yield { name: '', metadata: data.slice(at, at + PART_CHARACTERS), member, part }
+  }
+  for (const { name, metadata } of protocols) {
+    yield { name, metadata: metadata.slice(0, PART_CHARACTERS), member, part: 'protocol' as const }
+    yield* restOf(metadata, 'moreMetadata')
+  }
+  yield* restOf(assignment, 'moreAssignment')
+}
 
 export const kafkaGroupSections = {
   consumerGroups: table({
@@ -53,7 +75,10 @@ export const kafkaGroupSections = {
     },
     rows: ({ state }) =>
       flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
-        map(group.everyone(), (member) => ({ ...member, group, isPending: group.pending.has(member.id) })),
+        map(group.everyone(), (member) => {
+          const assignment = member.assignment.slice(0, PART_CHARACTERS)
+          return { ...member, assignment, group, isPending: group.pending.has(member.id) }
+        }),
       ),
     restore({ group, isPending, ...member }, { state }) {
       const { consumerGroups } = kafkaOf(state)
@@ -64,17 +89,22 @@ export const kafkaGroupSections = {
     },
   }),
   memberProtocols: table({
-    columns: { name: text, metadata: text, member: integer },
+    columns: {
+      name: text,
+      metadata: text,
+      member: integer,
+      part: since(6, oneOf(PARTS, 'part of a member'), 'protocol'),
+    },
     rows: ({ state }) =>
-      flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
-        flatMap(group.everyone(), ({ number, protocols }) =>
-          protocols.map((protocol) => ({ ...protocol, member: number })),
-        ),
-      ),
-    restore({ member: number, ...protocol }, { state }) {
+      flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) => flatMap(group.everyone(), protocolRows)),
+    restore({ member: number, part, name, metadata }, { state }) {
       const { consumerGroups } = kafkaOf(state)
       const member = present(consumerGroups.members.get(number), 'member of a consumer group')
-      consumerGroups.setProtocols(member, [...member.protocols, protocol])
+      const { protocols } = member
+      if (part === 'protocol') return consumerGroups.setProtocols(member, [...protocols, { name, metadata }])
+      if (part === 'moreAssignment') return consumerGroups.assign(member, member.assignment + metadata)
+      const last = present(protocols.at(-1), 'protocol of a member')
+      consumerGroups.setProtocols(member, protocols.with(-1, { ...last, metadata: last.metadata + metadata }))
     },
   }),
   committedOffsets: table({

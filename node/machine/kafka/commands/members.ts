@@ -178,18 +178,18 @@ function readJoin(state: State, session: Session, fields: Fields): Join | Reject
   if (!isIn(sessionTimeoutMs, limits.delayMsMax) || !isIn(rebalanceTimeoutMs, limits.delayMsMax)) {
     return invalid(`the timeouts of a member must be from 1 to ${limits.delayMsMax} milliseconds`)
   }
-  const protocols = readProtocols(fields.protocols)
+  const protocols = readProtocols(state, fields.protocols)
   if ('code' in protocols) return protocols
   return { ...identity, isNew, isPending, client, host, protocolType, sessionTimeoutMs, rebalanceTimeoutMs, protocols }
 }
 
-function readProtocols(value: Value): MemberProtocol[] | Rejection {
+function readProtocols(state: State, value: Value): MemberProtocol[] | Rejection {
   const most = limits.protocolsPerMemberMax
   if (!isListOfMaps(value, most)) return invalid(`the protocols must be a list of up to ${most}`)
   const protocols: MemberProtocol[] = []
   for (const { name, metadata } of value) {
     if (!isShortString(name)) return invalid(`the name of a protocol has up to ${limits.nameBytesMax} characters`)
-    const rejection = opaqueRejection(metadata, 'the metadata of a member')
+    const rejection = opaqueRejection(state, metadata, 'the metadata of a member')
     if (rejection !== undefined) return rejection
     protocols.push({ name, metadata: metadata as string })
   }
@@ -203,7 +203,7 @@ function readAssignments(state: State, value: Value): Map<string, string> | Reje
   const assignments = new Map<string, string>()
   for (const { member, assignment } of value) {
     if (typeof member !== 'string') return invalid('an assignment names no member')
-    const rejection = opaqueRejection(assignment, 'an assignment')
+    const rejection = opaqueRejection(state, assignment, 'an assignment')
     if (rejection !== undefined) return rejection
     assignments.set(member, assignment as string)
   }

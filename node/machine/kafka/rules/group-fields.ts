@@ -13,6 +13,8 @@ import type { Session, State } from '../../state/state.ts'
  * The form of a member's metadata and assignment. It is ASCII, so a limit on the length also bounds the stored bytes.
  */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
+/** The limit on a member's metadata and assignment while a cluster could have only 1,000 partitions. */
+const PREVIOUS_MEMBER_DATA_BYTES_MAX = 64 * 1024
 
 /** Returns the name of the Kafka group, or a rejection if the name is invalid or the session lacks the permission. */
 export function readGroupName(
@@ -50,9 +52,10 @@ export function isListOfMaps(value: Value, most: number): value is readonly Fiel
 }
 
 /** Validates a member's protocol metadata or assignment, which are opaque bytes in base64 with a size limit. */
-export function opaqueRejection(value: Value, what: string): Rejection | undefined {
+export function opaqueRejection({ rules }: State, value: Value, what: string): Rejection | undefined {
   if (typeof value !== 'string' || !BASE64.test(value)) return invalid(`${what} is not in base64`)
   const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='))
-  if ((3 * value.length) / 4 - padding <= limits.memberDataBytesMax) return undefined
-  return { code: 'PayloadTooLarge', message: `${what} has more than ${limits.memberDataBytesMax} bytes` }
+  const most = rules.hasClusterLimits ? limits.memberDataBytesMax : PREVIOUS_MEMBER_DATA_BYTES_MAX
+  if ((3 * value.length) / 4 - padding <= most) return undefined
+  return { code: 'PayloadTooLarge', message: `${what} has more than ${most} bytes` }
 }

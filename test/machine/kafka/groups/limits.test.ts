@@ -1,15 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../../wire/limits.ts'
-import { groupScene } from '../../support/consumer-group-scene.ts'
-import { World } from '../../support/world.ts'
+import { restoredFrom } from '../../support/checkpoints.ts'
+import { groupScene, joining } from '../../support/consumer-group-scene.ts'
+import { scene } from '../../support/scene.ts'
+import { codeOf, World } from '../../support/world.ts'
 
 describe('the limits of consumer groups', () => {
   it('let the largest metadata and assignment through a checkpoint, and reject larger ones', () => {
-    const { join, run, commit } = groupScene()
+    const { world, join, run, commit } = groupScene()
     const [most, more] = [0, 1].map((extra) => btoa('x'.repeat(limits.memberDataBytesMax + extra))) as [string, string]
     const offer = (metadata: string) => ({
       isNew: true,
-      protocols: ['x', 'y', 'z'].map((name) => ({ name, metadata })),
+      protocols: ['x'].map((name) => ({ name, metadata })),
     })
     const assign = (assignment: string) =>
       run({
@@ -26,6 +28,17 @@ describe('the limits of consumer groups', () => {
     expect(join('a', offer('№'.repeat(80_000)))).toBe('Validation')
     expect([join('a', offer(more)), join('a', offer(most))]).toEqual(['PayloadTooLarge', 'ok'])
     expect([assign(more), assign(most), note(1), note(0)]).toEqual(['PayloadTooLarge', 'ok', 'PayloadTooLarge', 'ok'])
+    const restored = restoredFrom(world.machine.checkpoint().chunks()).consumerGroups.get('g')!.members.get('a')!
+    expect([restored.assignment === most, restored.protocols[0]!.metadata === most]).toEqual([true, true])
+  })
+
+  it('allow only 64 KiB of metadata before machine version 6', () => {
+    const { client } = scene(new World(), 5)
+    const join = (bytes: number) =>
+      codeOf(
+        client.control(joining('a', { isNew: true, protocols: [{ name: 'x', metadata: btoa('x'.repeat(bytes)) }] })),
+      )
+    expect([join(2 ** 16 + 1), join(2 ** 16)]).toEqual(['PayloadTooLarge', 'ok'])
   })
 
   it('stop a full group from growing, but not its static members from restarting', () => {
