@@ -149,3 +149,28 @@ it('meshmq user warns of no lost connection when the change ends its own login',
   await run(renewed.stdout.trim(), 'add', 'bob', '--new-token', 'main', '--admin')
   expect(await run(renewed.stdout.trim(), 'rm', 'ann', '--yes')).toMatchObject({ code: 0, stderr: '' })
 })
+
+it('meshmq user can names the pattern that decides, also after a part of queues is denied', async () => {
+  await mesh('user', 'add', 'reports', '--new-token', 'main', '--read', 'shop.#', '--queues', 'reports-*')
+  await mesh('user', 'deny', 'reports', '--write', 'reports-final')
+  const can = async (question: string) => {
+    const { code, stdout } = await mesh('user', 'can', 'reports', ...question.split(' '))
+    return `${code} ${stdout.trim()}`
+  }
+  expect([
+    await can('read shop.orders'),
+    await can('write reports-final'),
+    await can('delete reports-a'),
+    await can('admin'),
+  ]).toEqual([
+    "0 yes: the pattern 'shop.#' of 'read' matches 'shop.orders'",
+    "1 no: the denied pattern 'reports-final' of 'write' matches 'reports-final'",
+    "1 no: the user 'reports' lacks the right 'configure' for 'reports-a'",
+    "1 no: the user 'reports' lacks the right 'admin', to change members and users",
+  ])
+  await mesh('user', 'deny', 'reports', '--queues', 'shop.pay*')
+  expect((await mesh('user', 'allow', 'reports', '--read', 'shop.payroll')).stderr).toContain(
+    "allow --queues 'shop.pay*' first",
+  )
+  await mesh('user', 'rm', 'reports', '--yes')
+})

@@ -52,8 +52,9 @@ export class QueryPermissions {
         if (!session.may('read')) session.require('observe')
         return
       // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers.
+      // The error is that of a publish, so that a publisher cannot tell from it whether the exchange exists.
       case 'exchange':
-        if (!session.may('publishTo', name) && !session.may('observe')) session.require('see', name)
+        if (!session.may('see', name) && !session.may('observe')) session.require('publishTo', name)
         return
       case 'peek':
       case 'list':

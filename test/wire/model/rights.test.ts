@@ -1,10 +1,15 @@
 import { expect, it } from 'vitest'
 import {
   covers,
+  decidingPattern,
+  hasFinePatterns,
+  includesPattern,
   isAllowed,
   loginNameProblem,
   missingPermission,
+  overlaps,
   permissionProblem,
+  sharesNames,
 } from '../../../wire/model/permissions.ts'
 import { fc } from '../../support/property.ts'
 
@@ -22,6 +27,15 @@ it.each([
   ['#.created', 'a.#.created', true],
   ['#.a.#', 'b.*', false],
   ['#', '#', true],
+  ['shop-*', 'shop-jobs.fifo', true],
+  ['shop-*', 'shop-', true],
+  ['shop-*', 'shop.jobs', false],
+  ['shop*', 'shop.#', true],
+  ['shop*', '*', false],
+  ['*.eu-*', 'shop.eu-west.a', true],
+  ['*.eu-*', 'shop.a.eu-west', false],
+  // A routing key may end in `*`, and is then no prefix.
+  ['*', 'key*', true],
 ])('the pattern %s covers %s: %s', (pattern, subject, expected) => {
   expect(covers(pattern, subject)).toBe(expected)
 })
@@ -69,6 +83,14 @@ it.each([
   ['publish', 'a'],
   ['publish', ['a..b']],
   ['publish', [1]],
+  ['read', ['a*.b']],
+  ['read', ['a*b']],
+  ['read', ['a**']],
+  ['read', ['*.a#*']],
+  ['read', ['#queue:a']],
+  ['read', ['#stream:']],
+  ['read', ['#new-stream:a']],
+  ['queues', ['#stream:a']],
   ['admin', 'yes'],
   ['fly', true],
   ['toString', true],
@@ -78,4 +100,81 @@ it.each([
 
 it.each(['', 'a b', 'a:b', 'a\n', 'a'.repeat(64)])('no user can have the name %j', (name) => {
   expect(loginNameProblem('user', name)).toBeDefined()
+})
+
+it('prefixes cover, overlap and include as their names do', () => {
+  const names: string[][] = [[]]
+  for (const name of names)
+    if (name.length < 4) for (const word of ['a', 'ab', 'abz', 'az', 'z']) names.push([...name, word])
+  const isMatch = (pattern: string, name: string[]) => {
+    const words = pattern.split('.')
+    if (!/\w\*$/.test(pattern)) return matches(words, name)
+    return name.some(
+      (word, i) => word.startsWith(words.at(-1)!.slice(0, -1)) && matches(words.slice(0, -1), name.slice(0, i)),
+    )
+  }
+  const pattern = fc
+    .tuple(
+      fc.array(fc.constantFrom('a', 'ab', '*', '#'), { maxLength: 1 }),
+      fc.constantFrom('a', 'ab', '*', '#', 'a*', 'ab*'),
+    )
+    .map(([first, last]) => [...first, last].join('.'))
+  fc.assert(
+    fc.property(pattern, pattern, (wide, narrow) => {
+      const common = names.slice(1).filter((name) => isMatch(narrow, name))
+      expect(sharesNames(wide, narrow)).toBe(common.some((name) => isMatch(wide, name)))
+      if (includesPattern(wide, narrow)) expect(common.every((name) => isMatch(wide, name))).toBe(true)
+      for (const name of common.slice(0, 20)) {
+        expect([covers(wide, name.join('.')), overlaps(wide, name.join('.'))]).toEqual([
+          isMatch(wide, name),
+          isMatch(wide, name),
+        ])
+      }
+    }),
+  )
+})
+
+const NEEDS = [
+  'see',
+  'read',
+  'write',
+  'configure',
+  'delete',
+  'publishTo',
+  'queues',
+  'read stream',
+  'read group',
+  'configure stream',
+  'configure new-stream',
+] as const
+
+it.each([
+  [
+    { queues: ['a'] },
+    {},
+    'see, read, write, configure, queues, read stream, read group, configure stream, configure new-stream',
+  ],
+  [{ queues: ['a'] }, { configure: ['a*'] }, 'see, read, write, read stream, read group'],
+  [{ read: ['#'], write: ['#'], configure: ['#'] }, { queues: ['a'] }, ''],
+  [{ write: ['a'] }, {}, 'see, write, publishTo'],
+  [{ write: ['a'] }, { publish: ['a'] }, 'see, write'],
+  [{ configure: ['a'] }, {}, 'see, configure, delete, configure stream, configure new-stream'],
+  [{ read: ['#group:#'] }, {}, 'read group'],
+  [{ read: ['#stream:a'], configure: ['#new-stream:a'] }, {}, 'read stream, configure new-stream'],
+  [{ read: ['#'] }, { read: ['#stream:a'] }, 'read group'],
+  [{ read: ['#'] }, { read: ['#group:a'] }, 'see, read, read stream'],
+])('the rights %j with the denials %j allow: %s', (rights, denied, expected) => {
+  expect(NEEDS.filter((need) => isAllowed({ rights, denied }, need, 'a')).join(', ')).toBe(expected)
+  expect(NEEDS.filter((need) => decidingPattern({ rights, denied }, need, 'a')?.isDenied === false).join(', ')).toBe(
+    expected,
+  )
+})
+
+it("a pattern for all streams does not open the store of Redis's values", () => {
+  expect(isAllowed({ rights: { read: ['#stream:#'] } }, 'read stream', 'meshmq.keys')).toBe(false)
+})
+
+it('only prefixes and the lists read, write and configure need machine version 6', () => {
+  const all = [{ rights: { queues: ['a.*'], admin: true } }, { rights: { publish: ['a*'] } }, { denied: { read: [] } }]
+  expect(all.map(hasFinePatterns)).toEqual([false, true, true])
 })

@@ -1,0 +1,164 @@
+/** Runs each row of the table of calls in docs/reference/permissions.md, with its permissions and without each of them. */
+import { readFileSync } from 'node:fs'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { handlers } from '../../../../node/adapters/kafka/handlers.ts'
+import { commands } from '../../../../node/adapters/redis/handlers.ts'
+import { services } from '../../../../node/adapters/sqs/handlers.ts'
+import {
+  finePermissions,
+  patternPermissions,
+  plainPermissions,
+  type UserRights,
+} from '../../../../wire/model/permissions.ts'
+import { tableRows } from '../../../tidy/documents.ts'
+import { amqpCalls } from './amqp-calls.ts'
+import { snsCalls, sqsCalls } from './aws-calls.ts'
+import { kafkaCalls } from './kafka-calls.ts'
+import { queuedRedisCalls, redisCalls } from './redis-calls.ts'
+import { type Calls, type Names, namesOf, startScene, stateOf, WITHOUT_TEXT } from './scene.ts'
+import { httpCalls, sdkCalls } from './sdk-calls.ts'
+
+const protocols: Record<string, Calls> = {
+  SDK: sdkCalls,
+  HTTP: httpCalls,
+  AMQP: amqpCalls,
+  Kafka: kafkaCalls,
+  SQS: sqsCalls,
+  SNS: snsCalls,
+  Redis: redisCalls,
+}
+
+/** One of the permissions is needed for the name with this role, or for `some` name. */
+interface Requirement {
+  readonly permissions: readonly string[]
+  readonly role: keyof Names | 'some'
+}
+
+/** Parses a cell such as "`read` and `write`; `write` for the target; any for the group". */
+function requirementsOf(cell: string): Requirement[] {
+  return (cell === 'Nothing' ? [] : cell.split('; ')).flatMap((part) => {
+    const [, list, role] = /^(.*?)(?: for (?:the )?(source|target|topic|group|some)(?: name)?)?$/.exec(part)!
+    return list!.split(/, | and /).map((each) => {
+      const permissions = /^any$/i.test(each)
+        ? finePermissions
+        : each.split(' or ').map((name) => name.replaceAll('`', ''))
+      const isOfTopics = ['publish', 'subscribe', 'respond'].includes(permissions[0]!)
+      return { permissions, role: (role ?? (isOfTopics ? 'topic' : 'object')) as Requirement['role'] }
+    })
+  })
+}
+
+const page = readFileSync(new URL('../../../../docs/reference/permissions.md', import.meta.url), 'utf8')
+const rows = tableRows(page, 'Protocol')!.flatMap(([protocol, calls, needs]) =>
+  calls!.split(', ').map((call) => ({
+    protocol: protocol!,
+    call: call.replaceAll('`', ''),
+    needs: needs!,
+    requirements: requirementsOf(needs!),
+  })),
+)
+const callsOf = (protocol: string) => rows.filter((row) => row.protocol === protocol).map(({ call }) => call)
+
+describe('the table', () => {
+  it('has exactly the calls that this test makes', () => {
+    const made = Object.entries(protocols).flatMap(([protocol, calls]) =>
+      Object.keys(calls).map((call) => `${protocol} ${call}`),
+    )
+    expect(rows.map(({ protocol, call }) => `${protocol} ${call}`).sort()).toEqual(made.sort())
+  })
+
+  it('has every request that the adapters support', () => {
+    const supported = (service: 'sqs' | 'sns') =>
+      Object.entries(services[service].operations).flatMap(([name, { input }]) =>
+        Object.keys(input).length > 0 ? name : [],
+      )
+    const all = {
+      Kafka: Object.keys(handlers).filter((name) => name !== 'ConsumerGroupHeartbeat'),
+      SQS: supported('sqs'),
+      SNS: supported('sns'),
+      Redis: [...commands].flatMap(([name, { keys, flags }]) => (keys || flags?.includes('movablekeys') ? name : [])),
+    }
+    for (const [protocol, names] of Object.entries(all)) {
+      const documented = callsOf(protocol).map((call) => call.split(' ')[0])
+      expect(names.filter((name) => !documented.includes(name))).toEqual([])
+    }
+  })
+})
+
+let scene: Awaited<ReturnType<typeof startScene>>
+let runs = 0
+beforeAll(async () => {
+  scene = await startScene()
+})
+afterAll(() => scene.close())
+
+type Grant = readonly [permission: string, role: Requirement['role']]
+
+/** Replaces all permissions of the user. */
+function grant(grants: readonly Grant[], names: Names): Promise<void> {
+  const rights: Record<string, unknown> = {}
+  for (const name of Object.keys(plainPermissions)) rights[name] = grants.some(([permission]) => permission === name)
+  for (const name of Object.keys(patternPermissions)) {
+    rights[name] = grants.flatMap(([permission, role]) =>
+      permission !== name ? [] : role === 'some' ? 'another' : names[role],
+    )
+  }
+  return scene.root.raw.command({ type: 'setUser', user: 'ann', rights: rights as UserRights }).then(() => {})
+}
+
+/** All permissions with patterns for all names, except for those that meet the requirement. */
+function allBut({ permissions, role }: Requirement, others: readonly Requirement[]): Grant[] {
+  const all: Grant[] = [
+    ...(['object', 'source', 'target', 'group'] as const).flatMap((each) =>
+      finePermissions.map((name): Grant => [name, each]),
+    ),
+    ...['publish', 'subscribe', 'respond'].map((name): Grant => [name, 'topic']),
+    ...others.map((each): Grant => [each.permissions[0]!, each.role]),
+  ]
+  return all.filter(([name, each]) => !permissions.includes(name) || (role !== 'some' && each !== role))
+}
+
+async function check([setups, run]: Calls[string], requirements: readonly Requirement[]): Promise<void> {
+  const { root, user } = scene
+  const prepare = async () => {
+    const names = namesOf(`n${++runs}x`)
+    for (const setup of setups) await setup(root, names)
+    return names
+  }
+  const errorOf = (names: Names) =>
+    run(user, names, root).then(
+      () => 'allowed',
+      (error: Error) => error.message.replaceAll(names.object, 'NAME'),
+    )
+  let names = await prepare()
+  const before = await stateOf(root, names)
+  for (const requirement of requirements) {
+    await grant(allBut(requirement, requirements), names)
+    // `write` for a stream includes `publish` for its name, and the error must not reveal that the name is a stream's.
+    const named = requirement.permissions.flatMap((each) => (each === 'write' ? [each, 'publish'] : each))
+    expect(await errorOf(names), `without ${requirement.permissions} for ${requirement.role}`).toMatch(
+      new RegExp(`lacks the right [^:]*'(${named.join('|')})'|${WITHOUT_TEXT}`),
+    )
+  }
+  if (requirements.length > 0 && setups.length > 0) {
+    await grant([], names)
+    expect(await errorOf(namesOf(`missing${runs}x`)), 'for missing objects').toBe(await errorOf(names))
+  }
+  expect(await stateOf(root, names)).toBe(before)
+  const alternatives = Math.max(1, ...requirements.map(({ permissions }) => permissions.length))
+  for (let i = 0; i < alternatives; i++) {
+    if (i > 0) names = await prepare()
+    const grants = requirements.map(({ permissions, role }): Grant => [permissions[i % permissions.length]!, role])
+    await grant(grants, names)
+    expect(await errorOf(names), `with ${grants.join('; ')}`).toBe('allowed')
+  }
+}
+
+it.each(rows)('$protocol: $call needs $needs', ({ protocol, call, requirements }) =>
+  check(protocols[protocol]![call]!, requirements),
+)
+
+it.each(rows.filter(({ protocol, call }) => protocol === 'Redis' && call in queuedRedisCalls))(
+  'Redis: $call needs $needs after MULTI too',
+  ({ call, requirements }) => check(queuedRedisCalls[call]!, requirements),
+)
