@@ -145,7 +145,7 @@ export const queuedRedisCalls: Calls = Object.fromEntries(
           .exec()
           .catch((error) => {
             // Only EXEC can decide what depends on the key's type, or on options.
-            if (error.previousErrors === undefined && !/ |^(DEL|UNLINK|P?EXPIRE(AT)?|PERSIST)$/.test(call))
+            if (!error.previousErrors?.length && !/ |^(DEL|UNLINK|P?EXPIRE(AT)?|PERSIST)$/.test(call))
               throw new Error('the command was queued')
             throw error.previousErrors?.[0] ?? error
           })

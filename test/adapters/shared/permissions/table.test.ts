@@ -142,7 +142,9 @@ async function check([setups, run]: Calls[string], requirements: readonly Requir
   }
   if (requirements.length > 0 && setups.length > 0) {
     await grant([], names)
-    expect(await errorOf(namesOf(`missing${runs}x`)), 'for missing objects').toBe(await errorOf(names))
+    const error = await errorOf(names)
+    expect(error, 'without any permission').toMatch(new RegExp(`lacks the right|${WITHOUT_TEXT}`))
+    expect(await errorOf(namesOf(`missing${runs}x`)), 'for missing objects').toBe(error)
   }
   expect(await stateOf(root, names)).toBe(before)
   const alternatives = Math.max(1, ...requirements.map(({ permissions }) => permissions.length))
