@@ -60,7 +60,7 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
     return `The permissions of ${name} are changed.`
   }
   const changePassword = async (values: FormData) => {
-    await change(secretsFrom(values))
+    await change({ ...secretsFrom(values), ...(values.has('scram') && { scram: true }) })
     return `${name} has a new password.`
   }
   const addToken = async (values: FormData) => {
@@ -101,7 +101,15 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
       <Action
         label="New password"
         question="Connections that logged in with the old password are closed."
-        fields={<PasswordFields />}
+        fields={
+          <>
+            <PasswordFields />
+            <label class="choice">
+              <input type="checkbox" name="scram" defaultChecked={user.hasScram === true} />
+              <span>Allow SCRAM for Kafka clients</span>
+            </label>
+          </>
+        }
         run={changePassword}
       />
       <Action

@@ -3,9 +3,11 @@ import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { permissionsText, type UserRights } from '../../../wire/model/permissions.ts'
+import type { Operation } from '../../../wire/redis/operations.ts'
 import { HASHES, VERIFIERS } from '../model/users.ts'
+import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
-import { codeOf } from '../support/world.ts'
+import { type Client, codeOf } from '../support/world.ts'
 
 const COMMON = 'meshmq.dead-letters'
 
@@ -17,7 +19,14 @@ function scene(rights: UserRights, version = 6) {
     codeOf(root.control({ type: 'setUser', user: 'ann', ...fields }))
   change({ rights })
   const ann = world.open({ user: 'ann' })
-  return { world, root, ann, change, code: (command: ControlCommand) => codeOf(ann.control(command)) }
+  /** Runs a Redis transaction, and returns the code of its rejection. */
+  const redis = (client: Client, ...operations: Operation[]) => {
+    const frame = pipelineFrame(client, [{ operations }])
+    client.sequence += frame.topics.length
+    const { stop } = pipelineResultOf(world.apply(frame))!
+    return stop !== undefined && 'code' in stop ? stop.code : 'ok'
+  }
+  return { world, root, ann, redis, change, code: (command: ControlCommand) => codeOf(ann.control(command)) }
 }
 
 it('machine version 5 rejects the new lists and prefixes, and keeps its error texts', () => {
@@ -83,7 +92,7 @@ it('dead letters go back to their queue only for a user who may read and write i
 
 it('a consumer ends when its user keeps write but loses read', () => {
   const { world, root, change, code } = scene({ queues: ['q'] })
-  root.queue('q')
+  root.queue('q', 'q')
   code({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1000 })
   const consumersAfter = (denied: UserRights) => change({ denied }) && world.machine.queues.stats('q')!.consumers
   expect([consumersAfter({ configure: ['q'] }), consumersAfter({ read: ['q'] })]).toEqual([1, 0])
@@ -109,4 +118,45 @@ it('a conditional change of permissions fails after another change', () => {
   const { change } = scene({ read: ['a'] })
   const ifPermissions = permissionsText({ rights: { read: ['a'] } })
   expect(['b', 'c'].map((name) => change({ rights: { read: [name] }, ifPermissions }))).toEqual(['ok', 'Conflict'])
+})
+
+it('a reader destroys only the Redis groups that it has created since machine version 6', () => {
+  const { world, ann, change, redis } = scene({ queues: ['s'] }, 5)
+  const create = (group: string) => redis(ann, { type: 'createGroup', name: 's', group, creates: true })
+  create('old')
+  world.raise(6)
+  change({ rights: { queues: [], read: ['s'] } })
+  create('new')
+  expect(['old', 'new'].map((group) => redis(ann, { type: 'deleteGroup', name: 's', group }))).toEqual([
+    'Forbidden',
+    'ok',
+  ])
+})
+
+it('a writer cannot delete a list that its own transaction fills, nor learn of a key by a condition', () => {
+  const { world, ann, redis } = scene({ write: ['k'] })
+  const [push, del] = [
+    { type: 'push', name: 'k', end: 'left', count: 1 },
+    { type: 'delete', name: 'k' },
+  ] as const
+  expect([redis(ann, del), redis(ann, push, del)]).toEqual(['ok', 'Forbidden'])
+  const probe = pipelineFrame(ann, [{ operations: [del], conditions: [{ name: 'secret', kinds: ['value'] }] }])
+  expect(pipelineResultOf(world.apply(probe))!.stop).toMatchObject({ code: 'Forbidden' })
+})
+
+it("a writer's XADD keeps the default retention of a Kafka topic", () => {
+  const { world, root, ann, change, redis } = scene({ write: ['s'] })
+  root.control({
+    type: 'declareStream',
+    stream: 's',
+    retention: { ageMs: 9000 },
+    defaults: { protocol: 'kafka', names: ['ageMs'] },
+  })
+  const add = () => [
+    redis(ann, { type: 'append', name: 's', count: 1, creates: true }),
+    world.machine.streams.metadata('s')!.retention.ageMs,
+  ]
+  expect(add()).toEqual(['ok', 9000])
+  change({ rights: { configure: ['s'] } })
+  expect(add()).toEqual(['ok', undefined])
 })
