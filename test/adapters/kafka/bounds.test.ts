@@ -57,18 +57,18 @@ describe('a request', () => {
   it('has a limited number of elements, and more if they are offsets to fetch', async () => {
     const client = await wireClientOf(mesh())
     const partitionIndexes = Array.from({ length: 1_000 }, (_, i) => i)
-    const topics = Array.from({ length: 11 }, (_, i) => ({
+    const topics = Array.from({ length: 21 }, (_, i) => ({
       name: `t${i}`,
       partitionIndexes,
       partitions: partitionIndexes,
     }))
-    expect((await client.call('OffsetFetch', { groupId: 'g', topics }, 7)).topics).toHaveLength(11)
+    expect((await client.call('OffsetFetch', { groupId: 'g', topics }, 7)).topics).toHaveLength(21)
     await expect(client.call('AddPartitionsToTxn', { v3AndBelowTopics: topics })).rejects.toThrow('closed')
     const resources = Array(10_001).fill({})
     await expect((await wireClientOf(mesh())).call('DescribeConfigs', { resources })).rejects.toThrow('closed')
   })
 
-  it('creates no more topics than a cluster can have', async () => {
+  it('creates a limited number of topics', async () => {
     const client = await wireClientOf(mesh())
     const topics = Array.from({ length: limits.partitionsMax + 1 }, (_, i) => {
       return { name: `many${i}`, numPartitions: 1, replicationFactor: -1 }

@@ -54,7 +54,7 @@ it("A group has no rebalance when its coordinator's node dies, which is also the
   await eventually(() => read.includes('after'))
 })
 
-it('A member that waits at a node gets its generation from a checkpoint that the node installs', async () => {
+it('A waiting member gets its generation, and a fetch session its records, from an installed checkpoint', async () => {
   const patient = { nodeGraceMs: HOUR_MS, leaderlessCloseMs: HOUR_MS }
   const cluster = await startCluster(
     { ...KAFKA, ...patient, checkpointBytes: 65_536, trailingLogBytesMax: 0 },
@@ -77,13 +77,21 @@ it('A member that waits at a node gets its generation from a checkpoint that the
   await first.rebalancing()
   await new TestMember(await clientOf(behind), 'g').describe()
 
+  await first.client.createTopic('news')
+  const fetcher = await clientOf(behind)
+  const topics = [{ topic: 'news', partitions: [{ partitionMaxBytes: 100 }] }]
+  const { sessionId } = await fetcher.call('Fetch', { sessionEpoch: 0, topics })
+
   behind.freeze()
   // The entries that the leader has sent ahead must not include the join.
   for (let bytes = 0; bytes < 2 * RAFT_DEFAULTS.inflightBytesMax; bytes += FILLER_BYTES) await fill()
   await first.join()
+  await first.client.produce('news', ['a'])
   const [joinedAt] = await firstIndex()
   await eventually(async () => (await fill()) && (await firstIndex())[1]! > joinedAt!)
   behind.thaw()
   expect(await joining).toMatchObject({ errorCode: 0, generationId: 2, leader: first.memberId })
   await eventually(() => behind.output.includes('checkpoint installed'))
+  const fetched = await fetcher.call('Fetch', { sessionId, sessionEpoch: 1 })
+  expect(fetched.responses).toMatchObject([{ topic: 'news', partitions: [{ highWatermark: 1 }] }])
 })

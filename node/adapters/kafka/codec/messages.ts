@@ -1,28 +1,33 @@
 /** Decodes requests and encodes responses, with their headers. */
+import { clusterLimits } from '../../../../wire/model/cluster-limits.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { apis } from './specification.ts'
-import { type Layout, StructureReader, StructureWriter } from './structures.ts'
+import { type ElementLimits, type Layout, StructureReader, StructureWriter } from './structures.ts'
 import type { Api, ApiName, Request, Response } from './types.ts'
 
 const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]))
 
-/**
- * The most array elements in a request. It is ten times the most partitions that a cluster may have, and equal to the
- * most Kafka groups.
- */
-const ELEMENTS_MAX = 10_000
-/**
- * The most elements in all arrays of a request that has a list in each topic or group, such as DescribeConfigs. It is
- * higher than for other requests, since these nested elements are cheap.
- */
-const NESTED_ELEMENTS_MAX = 100_000
-const NESTED: readonly ApiName[] = [
-  'CreateTopics',
-  'DescribeConfigs',
-  'AlterConfigs',
-  'IncrementalAlterConfigs',
-  'OffsetFetch',
-]
+/** The limits on the array elements of most requests: enough for 10,000 topics with one partition each. */
+const USUAL: ElementLimits = { inOne: 10_000, inAll: 20_000 }
+/** Requests with a list of configs in each topic may have more elements, since these are cheap. */
+const WITH_CONFIGS: ElementLimits = { inOne: 10_000, inAll: 100_000 }
+/** The requests of consumers may name all topics and partitions of the largest cluster. They are served in time slices. */
+const ALL_PARTITIONS: ElementLimits = {
+  inOne: clusterLimits.partitions.highest,
+  inAll: 2 * clusterLimits.partitions.highest,
+}
+const elementLimits: Partial<Record<ApiName, ElementLimits>> = {
+  CreateTopics: WITH_CONFIGS,
+  DescribeConfigs: WITH_CONFIGS,
+  AlterConfigs: WITH_CONFIGS,
+  IncrementalAlterConfigs: WITH_CONFIGS,
+  Metadata: ALL_PARTITIONS,
+  Fetch: ALL_PARTITIONS,
+  ListOffsets: ALL_PARTITIONS,
+  OffsetFetch: ALL_PARTITIONS,
+  OffsetCommit: ALL_PARTITIONS,
+  TxnOffsetCommit: ALL_PARTITIONS,
+}
 
 export interface RequestHeader {
   readonly key: number
@@ -48,8 +53,7 @@ export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
   const name = namesByKey.get(key)
   if (name === undefined || version < apis[name].from || version > apis[name].to) return { key, version, correlationId }
   const clientId = from.take(Math.max(0, from.int(2))).toString()
-  const limits = { inOne: ELEMENTS_MAX, inAll: NESTED.includes(name) ? NESTED_ELEMENTS_MAX : ELEMENTS_MAX }
-  const reader = new StructureReader(from, layoutOf(name, version), limits)
+  const reader = new StructureReader(from, layoutOf(name, version), elementLimits[name] ?? USUAL)
   reader.skipTags()
   return { key, version, correlationId, name, clientId, body: reader.read(apis[name].request) as Request<ApiName> }
 }

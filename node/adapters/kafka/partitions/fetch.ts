@@ -1,271 +1,215 @@
 /**
- * Fetch, without fetch sessions. For a consumer with read_committed, the node itself omits the records of aborted
- * transactions, so no response needs to list aborted transactions.
+ * Fetch. For a consumer with read_committed, the node itself omits the records of aborted transactions, so no response
+ * needs to list aborted transactions.
  */
-import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
+import type { PartitionOffsets } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
 import type { Request } from '../codec/types.ts'
-import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
-import { BatchWriter } from '../records/batch-writer.ts'
-import { distinctPartitions } from '../repeats.ts'
+import { Code, failureOf, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { findStream, topicFinder } from '../topics/names.ts'
-import { storedConfigs } from '../topics/settings.ts'
-import { codecsFor } from './consumer-codecs.ts'
-import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
+import { findStream, knownStream, topicFinder } from '../topics/names.ts'
+import { type FetchedPartition, type FetchedTopic, FetchSession } from './fetch-session.ts'
+import { Budget, PartitionFetch } from './partition-fetch.ts'
+import { offsetsOf, READ_COMMITTED, readErrors } from './records.ts'
 
-/** The most bytes of records in one response, unless its first record is larger. */
-const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
-/** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
-const RECORD_BYTES = 8
-/** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
-const BACKLOG_BYTES = 256 * 1024
-const BACKLOG_READS = 8
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
+/** The number of partitions without new records that are looked at between two checks of the time slice. */
+const IDLE_PER_CHECK = 512
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
+const NO_TRANSACTIONS = [] as const
+const NO_RECORDS = Buffer.alloc(0)
 
 export const fetch: Handler<'Fetch'> = async (request, context) => {
-  const { sessionId, sessionEpoch, maxWaitMs, minBytes } = request
-  if (sessionId > 0 && sessionEpoch > 0) return { errorCode: Code.fetchSessionIdNotFound }
-  const budget = new Budget(Math.min(request.maxBytes, RESPONSE_BYTES_MAX))
-  const isCommitted = request.isolationLevel === READ_COMMITTED
-  const requested = request.topics.map(({ topic, partitions }) => [topic, partitions] as const)
-  const topics = distinctPartitions(requested, ({ partition }) => partition).map(([topic, partitions]) => {
-    return { topic, fetches: partitions.map((each) => new PartitionFetch(context, topic, each, isCommitted)) }
-  })
-  const fetches = topics.flatMap((each) => each.fetches)
-  const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
-  const findById = topicFinder(context)
-  for (const each of fetches) await each.open(findById)
-  const changes = new Changes(context, fetches)
-  try {
-    do for (const each of fetches) if (each.isDue(changes)) await each.read(budget)
-    while (
+  const { sessionId, sessionEpoch, isolationLevel } = request
+  const session = FetchSession.of(context)
+  const isIncremental = sessionId !== 0 && sessionEpoch > 0
+  if (isIncremental) {
+    const errorCode = session.beginIncremental(sessionId, sessionEpoch, isolationLevel)
+    if (errorCode !== undefined) return { errorCode }
+  } else session.beginFull(sessionEpoch, isolationLevel)
+  for (const { topic: name, partitions } of request.topics) {
+    if (partitions.length === 0) continue
+    const topic = session.topic(name)
+    for (const each of partitions) session.put(topic, each.partition, each.fetchOffset, each.partitionMaxBytes)
+  }
+  if (isIncremental) {
+    for (const { topic, partitions } of request.forgottenTopicsData)
+      for (const number of partitions) session.remove(topic, number)
+  } else session.removeUnnamed()
+  return await new ResponseBuilder(request, context, session, isIncremental).build()
+}
+
+/** Reads the due partitions of a session, and waits for changes until the response has enough records. */
+class ResponseBuilder {
+  readonly #request: Request<'Fetch'>
+  readonly #context: RequestContext
+  readonly #session: FetchSession
+  readonly #isIncremental: boolean
+  readonly #isCommitted: boolean
+  readonly #budget: Budget
+  readonly #findById: ReturnType<typeof topicFinder>
+  /** The partitions of the response: all of a full request, in its order, and otherwise those that have changed. */
+  readonly #listed: Set<FetchedPartition> | readonly FetchedPartition[]
+  /** The partitions that have had records to read. */
+  readonly #fetches = new Map<FetchedPartition, PartitionFetch>()
+  #fullPartitions = 0
+  #hasFailure = false
+
+  constructor(request: Request<'Fetch'>, context: RequestContext, session: FetchSession, isIncremental: boolean) {
+    this.#request = request
+    this.#context = context
+    this.#session = session
+    this.#isIncremental = isIncremental
+    this.#isCommitted = request.isolationLevel === READ_COMMITTED
+    this.#budget = new Budget(request.maxBytes)
+    this.#findById = topicFinder(context)
+    this.#listed = isIncremental ? new Set() : [...session.due]
+  }
+
+  async build() {
+    const [{ maxWaitMs, minBytes }, session, budget] = [this.#request, this.#session, this.#budget]
+    const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
+    // A full request may be meant for a topic that has been created again since the last request.
+    let mayAdopt = !this.#isIncremental
+    do {
+      await this.#visitDue(mayAdopt)
+      mayAdopt = false
+    } while (
       budget.used < minBytes &&
       !budget.isFull &&
-      fetches.some((each) => !each.isFull) &&
-      fetches.every((each) => each.failure === undefined) &&
-      (await changes.next(deadlineMs))
+      !this.#hasFailure &&
+      this.#fullPartitions < session.size &&
+      (await session.untilDue(deadlineMs))
     )
-  } finally {
-    changes.stop()
-  }
-  return {
-    responses: topics.map((each) => ({ topic: each.topic, partitions: each.fetches.map((one) => one.response()) })),
-  }
-}
-
-/** The size limit that all partitions of a response share. */
-class Budget {
-  readonly bytesMax: number
-  used = 0
-  /** The size of the records that were read but did not fit. */
-  discarded = 0
-  /** Whether a record did not fit into the response. */
-  isFull = false
-
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
+    const responses = this.#responses()
+    if (this.#hasFailure) session.clear()
+    else this.#keepUnreadDue()
+    return { sessionId: session.id, responses }
   }
 
-  /**
-   * The bytes that the response still has room for. It is 0 once the records that were read but did not fit exceed
-   * `RESPONSE_BYTES_MAX`, so that a large record is not read in vain from every partition.
-   */
-  get left(): number {
-    return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
-  }
-}
-
-/** Tells a waiting fetch which of its streams have changed. */
-class Changes {
-  /**
-   * How often each stream has changed during this Fetch. A partition is read again only if its stream's count has
-   * risen.
-   */
-  readonly counts = new Map<string, number>()
-  readonly #signal: AbortSignal
-  readonly #unwatch: (() => void)[]
-  #hasChanged = false
-  #wake = () => {}
-
-  constructor({ view, signal }: RequestContext, fetches: readonly PartitionFetch[]) {
-    this.#signal = signal
-    this.#unwatch = [...new Set(fetches.flatMap(({ stream }) => stream?.name ?? []))].map((name) =>
-      view.watchStream(name, () => {
-        this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
-        this.#hasChanged = true
-        this.#wake()
-      }),
-    )
-  }
-
-  /** Resolves with true once a stream has changed since the last call, or with false at the deadline. */
-  async next(deadlineMs: number): Promise<boolean> {
-    const [signal, leftMs] = [this.#signal, deadlineMs - systemClock.now()]
-    if (leftMs <= 0 || signal.aborted) return false
-    if (!this.#hasChanged) {
-      let cancel = () => {}
-      await new Promise<void>((resolve) => {
-        this.#wake = () => resolve()
-        cancel = systemClock.setTimer(leftMs, resolve)
-        signal.addEventListener('abort', this.#wake)
-      })
-      cancel()
-      signal.removeEventListener('abort', this.#wake)
+  async #visitDue(mayAdopt: boolean): Promise<void> {
+    const due = [...this.#session.due]
+    this.#session.due.clear()
+    const slice = new TimeSlice(systemClock)
+    let visited = 0
+    for (const partition of due) {
+      const isIdle = this.#isIdle(partition)
+      if (!isIdle) await this.#visit(partition, mayAdopt)
+      if ((isIdle && ++visited % IDLE_PER_CHECK !== 0) || !slice.isOver) continue
+      await nextTurn(systemClock)
+      slice.begin()
     }
-    const hasChanged = this.#hasChanged
-    this.#hasChanged = false
-    return hasChanged
   }
 
-  stop(): void {
-    for (const unwatch of this.#unwatch) unwatch()
-  }
-}
-
-type Wanted = Request<'Fetch'>['topics'][number]['partitions'][number]
-
-class PartitionFetch {
-  stream: StreamMetadata | undefined
-  failure: Failure | undefined
-  /** Whether this partition gets no more records in this response, usually because a record did not fit. */
-  isFull = false
-  readonly #context: RequestContext
-  #topic: string
-  readonly #wanted: Wanted
-  readonly #isCommitted: boolean
-  readonly #batches = new BatchWriter()
-  #offsets: PartitionOffsets | undefined
-  /** The offset at which the next read begins. `#sentEnd` is the offset after the last record batch in the response. */
-  #offset: number
-  #sentEnd: number
-  #changes = -1
-  /** The size of the stored batch that was added last, or 0. */
-  #batchBytes = 0
-
-  constructor(context: RequestContext, topic: string, wanted: Wanted, isCommitted: boolean) {
-    this.#context = context
-    this.#topic = topic
-    this.#wanted = wanted
-    this.#isCommitted = isCommitted
-    this.#offset = wanted.fetchOffset
-    this.#sentEnd = wanted.fetchOffset
-  }
-
-  async open(findById: ReturnType<typeof topicFinder>): Promise<void> {
-    const [context, { partition }] = [this.#context, this.#wanted]
+  /** The fast path for a partition whose consumer is at its end. Returns false for anything else, also for errors. */
+  #isIdle(partition: FetchedPartition): boolean {
+    const { topic, number, fetchOffset } = partition
+    if (topic.stream === undefined || number < 0 || number >= topic.stream.partitions) return false
     try {
-      // @platformatic/kafka 1.x sends the topic's id even in the versions of Fetch that expect the topic's name.
-      if (UUID.test(this.#topic) && context.host.publicFacts.kindOf(this.#topic) === undefined) {
-        const found = await findById(this.#topic.replaceAll('-', '')).catch(() => undefined)
-        this.#topic = found?.[0] ?? this.#topic
-      }
-      this.stream = await findStream(context, this.#topic, partition)
-      if (this.#isInRange(offsetsOf(context, this.stream, partition))) return
-      // OFFSET_OUT_OF_RANGE makes the client reset its offset, so the error must not come from a replica that lags.
-      await context.catchUp()
-      this.stream = await findStream(context, this.#topic, partition)
+      const offsets = offsetsOf(this.#context, topic.stream, number)
+      if (fetchOffset !== offsets.next) return false
+      this.#setOffsets(partition, offsets)
+      return true
     } catch (error) {
-      this.failure = failureOf(error, readErrors)
+      if (error instanceof KafkaError) return false
+      throw error
     }
   }
 
-  isDue({ counts }: Changes): boolean {
-    if (this.failure !== undefined || this.isFull) return false
-    const [before, now] = [this.#changes, counts.get(this.stream!.name) ?? 0]
-    this.#changes = now
-    return now !== before
-  }
-
-  async read(budget: Budget): Promise<void> {
-    const before = this.#batches.size
+  async #visit(partition: FetchedPartition, mayAdopt: boolean): Promise<void> {
+    const { topic, number } = partition
+    let fetch = this.#fetches.get(partition)
+    if (fetch?.isFull) return
+    const offset = fetch?.offset ?? partition.fetchOffset
+    const isInRange = ({ first, next }: PartitionOffsets) => first <= offset && offset <= next
     try {
-      await this.#read(budget)
+      await this.#findStream(topic, number, mayAdopt)
+      let offsets = offsetsOf(this.#context, topic.stream!, number)
+      if (!isInRange(offsets)) {
+        // OFFSET_OUT_OF_RANGE makes the client reset its offset, so the error must not come from a replica that lags.
+        await this.#context.catchUp()
+        await this.#findStream(topic, number, mayAdopt)
+        offsets = offsetsOf(this.#context, topic.stream!, number)
+      }
+      if (!isInRange(offsets)) throw new KafkaError(Code.offsetOutOfRange, 'the partition has no such offset')
+      this.#setOffsets(partition, offsets)
+      if (offset >= (this.#isCommitted ? offsets.stable : offsets.next)) return
+      fetch ??= new PartitionFetch(this.#context, partition, this.#isCommitted)
+      this.#fetches.set(partition, fetch)
+      await fetch.read(topic.stream!, offsets, this.#budget)
     } catch (error) {
       // If some records were read, return them. The client then gets the error with its next request.
       const failure = failureOf(error, readErrors)
-      if (this.#batches.size === 0) this.failure = failure
-      else this.isFull = true
+      if (fetch !== undefined && fetch.batches.size > 0) fetch.isFull = true
+      else [partition.failure, this.#hasFailure] = [failure, true]
     }
-    budget.used += this.#batches.size - before
-    budget.isFull ||= this.isFull && budget.left < this.#wanted.partitionMaxBytes - this.#batches.size
+    if (fetch?.isFull) this.#fullPartitions++
+    if (partition.failure !== undefined || (fetch?.batches.size ?? 0) > 0) this.#list(partition)
   }
 
-  response() {
-    const { partition: partitionIndex } = this.#wanted
-    if (this.failure !== undefined)
-      return { partitionIndex, ...this.failure, highWatermark: -1, abortedTransactions: null }
-    const { first, stable, next } = this.#offsets!
-    const abortedTransactions = this.#isCommitted ? [] : null
-    const records = this.#batches.finish()
-    return {
-      partitionIndex,
-      highWatermark: next,
-      lastStableOffset: stable,
-      logStartOffset: first,
-      abortedTransactions,
-      records,
+  /**
+   * Looks up the topic's stream with its present settings. Rejects with KafkaError if it lacks the partition, or if it
+   * has replaced the stream that the client was reading, unless `mayAdopt` is set.
+   */
+  async #findStream(topic: FetchedTopic, partition: number, mayAdopt: boolean): Promise<void> {
+    const context = this.#context
+    let { name } = topic
+    // @platformatic/kafka 1.x sends the topic's id even in the versions of Fetch that expect the topic's name.
+    if (UUID.test(name) && context.host.publicFacts.kindOf(name) === undefined) {
+      const found = await this.#findById(name.replaceAll('-', '')).catch(() => undefined)
+      name = found?.[0] ?? name
     }
+    const stream = knownStream(context, name, partition) ?? (await findStream(context, name, partition))
+    if (!mayAdopt && stream.id !== (topic.stream ?? stream).id)
+      throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')
+    this.#session.watch(context, topic, stream)
   }
 
-  #isInRange({ first, next }: PartitionOffsets): boolean {
-    return first <= this.#offset && this.#offset <= next
+  #setOffsets(partition: FetchedPartition, offsets: PartitionOffsets): void {
+    const { first, stable, next } = partition.offsets ?? {}
+    if (first === offsets.first && stable === offsets.stable && next === offsets.next) return
+    partition.offsets = offsets
+    this.#list(partition)
   }
 
-  async #read(budget: Budget): Promise<void> {
-    // The first record of a response is sent whatever its size, so that it cannot block the consumer.
-    const isFirst = budget.used === 0
-    const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
-    const { partition, partitionMaxBytes } = this.#wanted
-    const offsets = offsetsOf(context, stream, partition)
-    if (!this.#isInRange(offsets)) throw new KafkaError(Code.offsetOutOfRange, 'the partition has no such offset')
-    this.#offsets = offsets
-    const end = this.#isCommitted ? offsets.stable : offsets.next
-    const most = Math.min(partitionMaxBytes, batches.size + budget.left)
-    const limit = () => (isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
-    let codecs: readonly number[] | undefined = codecsFor(context, storedConfigs(stream.config))
-    const visitor: Parameters<typeof visitPage>[2] = {
-      page: (messages) => {
-        // Preallocate the response's buffer, but not for records that are too large to be added at all.
-        const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
-        const expected = bytes < BACKLOG_BYTES ? bytes : BACKLOG_READS * bytes
-        const room = Math.max(0, most - batches.size)
-        if (messages.length > 1 || bytes <= room) batches.expect(Math.min(expected, room))
-      },
-      record: (offset, record) => {
-        const isAdded = batches.add(offset, record, limit())
-        if (isAdded) this.#sentEnd = offset + 1
-        else budget.discarded += (record.key?.length ?? 0) + (record.value?.length ?? 0) + record.headers.length
-        return isAdded
-      },
-      batch: (offset, count, batch) => {
-        // The first batch may exceed the partition's limit, but not that of the response. Some clients reject a larger
-        // response, so they get the records of such a batch in several responses.
-        const isAdded = batches.addStored(offset, batch, Math.min(limit(), budget.bytesMax))
-        if (isAdded) [this.#sentEnd, this.#batchBytes] = [offset + count, batch.length]
-        else if (limit() > most) codecs = undefined
-        else budget.discarded += batch.length
-        return isAdded
-      },
+  #list(partition: FetchedPartition): void {
+    if (this.#listed instanceof Set) this.#listed.add(partition)
+  }
+
+  /**
+   * A partition with records stays due until the client has moved its offset past them. Those that got no room in this
+   * response come first in the next one, so that a partition with a backlog cannot starve the others.
+   */
+  #keepUnreadDue(): void {
+    const { due } = this.#session
+    for (const partition of this.#fetches.keys()) due.add(partition)
+    for (const [partition, { batches }] of this.#fetches)
+      if (batches.size > 0 && due.delete(partition)) due.add(partition)
+  }
+
+  #responses() {
+    const byTopic = new Map<FetchedTopic, ReturnType<typeof partitionResponse>[]>()
+    for (const partition of this.#listed) {
+      const response = partitionResponse(partition, this.#fetches.get(partition), this.#isCommitted)
+      const others = byTopic.get(partition.topic)
+      if (others === undefined) byTopic.set(partition.topic, [response])
+      else others.push(response)
     }
-    const source = { stream: stream.name, streamId: stream.id, partition, end, withAborted: !this.#isCommitted }
-    while (this.#offset < end && !this.isFull) {
-      const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
-      // A stored batch is read whole. So stop if another batch of the previous one's size would not fit.
-      const page =
-        bytesMax > 0 && bytesMax >= this.#batchBytes
-          ? await visitPage(context, { ...source, offset: this.#offset, bytesMax, codecs }, visitor)
-          : undefined
-      this.#offset = page?.offset ?? this.#offset
-      // A page that has stopped at a first batch that is too large is read again, as single records.
-      this.isFull = page === undefined || (page.isStopped && limit() === most)
-    }
-    if (this.isFull || this.#sentEnd >= this.#offset) return
-    // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.
-    if (offsets.endsWithDeletion) batches.addEmpty(this.#offset - 1, Date.now())
-    else batches.addMarker(this.#offset - 1, Date.now())
-    this.#sentEnd = this.#offset
+    return Array.from(byTopic, ([{ name }, partitions]) => ({ topic: name, partitions }))
+  }
+}
+
+function partitionResponse(partition: FetchedPartition, fetch: PartitionFetch | undefined, isCommitted: boolean) {
+  const { number: partitionIndex, failure, offsets } = partition
+  if (failure !== undefined) return { partitionIndex, ...failure, highWatermark: -1, abortedTransactions: null }
+  return {
+    partitionIndex,
+    highWatermark: offsets!.next,
+    lastStableOffset: offsets!.stable,
+    logStartOffset: offsets!.first,
+    abortedTransactions: isCommitted ? NO_TRANSACTIONS : null,
+    records: fetch?.batches.finish() ?? NO_RECORDS,
   }
 }

@@ -1,0 +1,171 @@
+/**
+ * The partitions that a connection fetches, and which of them may have something new. With a fetch session (KIP-227), a
+ * request names only the partitions whose offsets have moved, and the response has only those that have changed. A
+ * request without a session names all partitions, and reuses what the previous request has looked up.
+ *
+ * Unlike in Kafka, a session belongs to its connection. It ends when a partition has an error, so it holds only
+ * partitions that exist. A client answers the end of its session with a full request.
+ */
+import { randomInt } from 'node:crypto'
+import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { Code, type Failure } from '../errors.ts'
+import type { RequestContext } from '../request-context.ts'
+
+/** The epoch of a request that opens a session. Later requests count from 1, and continue with 1 after the highest. */
+const OPENING_EPOCH = 0
+const EPOCH_MAX = 2 ** 31 - 1
+
+export interface FetchedTopic {
+  /** The name in the client's requests. */
+  readonly name: string
+  readonly partitions: Map<number, FetchedPartition>
+  /** Undefined until the topic has been found. */
+  stream: StreamMetadata | undefined
+  unwatch: (() => void) | undefined
+}
+
+export interface FetchedPartition {
+  readonly topic: FetchedTopic
+  readonly number: number
+  fetchOffset: number
+  bytesMax: number
+  /** The number of the last request that has named the partition. */
+  request: number
+  /** The offsets of the last response that had the partition, or of the response that is being made. */
+  offsets: PartitionOffsets | undefined
+  failure: Failure | undefined
+}
+
+const sessions = new WeakMap<AbortSignal, FetchSession>()
+
+export class FetchSession {
+  /** 0 while the client has no session. */
+  id = 0
+  /** The number of partitions. */
+  size = 0
+  readonly topics = new Map<string, FetchedTopic>()
+  /** The partitions that must be looked at, in the order in which they get room in a response. */
+  readonly due = new Set<FetchedPartition>()
+  readonly #signal: AbortSignal
+  #nextEpoch = 0
+  #request = 0
+  #isolationLevel = 0
+  #wake = () => {}
+
+  /** Returns the session of the request's connection. */
+  static of({ signal }: RequestContext): FetchSession {
+    if (!sessions.has(signal)) sessions.set(signal, new FetchSession(signal))
+    return sessions.get(signal)!
+  }
+
+  private constructor(signal: AbortSignal) {
+    this.#signal = signal
+    signal.addEventListener('abort', () => {
+      this.#unwatchAll()
+      this.#wake()
+    })
+  }
+
+  /** Begins a request that names all of its partitions. */
+  beginFull(epoch: number, isolationLevel: number): void {
+    this.id = epoch === OPENING_EPOCH ? randomInt(1, EPOCH_MAX) : 0
+    this.#nextEpoch = 1
+    this.#isolationLevel = isolationLevel
+    this.#request++
+    this.due.clear()
+  }
+
+  /** Begins a request that names only changes. Returns an error code if it is not the session's next request. */
+  beginIncremental(id: number, epoch: number, isolationLevel: number): Code | undefined {
+    if (id !== this.id || isolationLevel !== this.#isolationLevel) return Code.fetchSessionIdNotFound
+    if (epoch !== this.#nextEpoch) return Code.invalidFetchSessionEpoch
+    this.#nextEpoch = (epoch % EPOCH_MAX) + 1
+    return undefined
+  }
+
+  topic(name: string): FetchedTopic {
+    let topic = this.topics.get(name)
+    if (topic === undefined) {
+      topic = { name, partitions: new Map(), stream: undefined, unwatch: undefined }
+      this.topics.set(name, topic)
+    }
+    return topic
+  }
+
+  /** Adds the partition or updates it, and makes it due. */
+  put(topic: FetchedTopic, number: number, fetchOffset: number, bytesMax: number): void {
+    let partition = topic.partitions.get(number)
+    if (partition === undefined) {
+      partition = { topic, number, fetchOffset, bytesMax, request: 0, offsets: undefined, failure: undefined }
+      topic.partitions.set(number, partition)
+      this.size++
+    }
+    partition.fetchOffset = fetchOffset
+    partition.bytesMax = bytesMax
+    partition.request = this.#request
+    this.due.add(partition)
+  }
+
+  remove(name: string, number: number): void {
+    const topic = this.topics.get(name)
+    const partition = topic?.partitions.get(number)
+    if (topic === undefined || partition === undefined) return
+    topic.partitions.delete(number)
+    this.due.delete(partition)
+    this.size--
+    if (topic.partitions.size > 0) return
+    topic.unwatch?.()
+    this.topics.delete(name)
+  }
+
+  /** Removes the partitions that the present full request has not named. */
+  removeUnnamed(): void {
+    for (const { name, partitions } of this.topics.values()) {
+      for (const { number, request } of partitions.values()) if (request !== this.#request) this.remove(name, number)
+    }
+  }
+
+  /** Sets the stream of the topic. From now on, each change of a partition makes it due. */
+  watch({ view }: RequestContext, topic: FetchedTopic, stream: StreamMetadata): void {
+    const isWatched = topic.stream?.name === stream.name
+    topic.stream = stream
+    if (isWatched || this.#signal.aborted) return
+    topic.unwatch?.()
+    topic.unwatch = view.watchStream(stream.name, (_isOver, changed) => {
+      for (const number of changed ?? topic.partitions.keys()) {
+        const partition = topic.partitions.get(number)
+        if (partition !== undefined) this.due.add(partition)
+      }
+      if (this.due.size > 0) this.#wake()
+    })
+  }
+
+  /** Resolves with true once a partition is due, or with false at the deadline. */
+  async untilDue(deadlineMs: number): Promise<boolean> {
+    const leftMs = deadlineMs - systemClock.now()
+    if (leftMs <= 0 || this.#signal.aborted) return false
+    if (this.due.size === 0) {
+      let cancel = () => {}
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+        cancel = systemClock.setTimer(leftMs, resolve)
+      })
+      cancel()
+    }
+    return this.due.size > 0
+  }
+
+  /** Ends the session, and forgets all partitions. */
+  clear(): void {
+    this.#unwatchAll()
+    this.topics.clear()
+    this.due.clear()
+    this.id = 0
+    this.size = 0
+  }
+
+  #unwatchAll(): void {
+    for (const { unwatch } of this.topics.values()) unwatch?.()
+  }
+}

@@ -1,0 +1,123 @@
+/** Collects the record batches of one partition for one Fetch response, within the response's size limits. */
+import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
+import { BatchWriter } from '../records/batch-writer.ts'
+import type { RequestContext } from '../request-context.ts'
+import { storedConfigs } from '../topics/settings.ts'
+import { codecsFor } from './consumer-codecs.ts'
+import type { FetchedPartition } from './fetch-session.ts'
+import { visitPage } from './records.ts'
+
+/** The most bytes of records in one response, unless its first record is larger. */
+const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
+/** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
+const RECORD_BYTES = 8
+/** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
+const BACKLOG_BYTES = 256 * 1024
+const BACKLOG_READS = 8
+
+/** The size limit that all partitions of a response share. */
+export class Budget {
+  readonly bytesMax: number
+  used = 0
+  /** The size of the records that were read but did not fit. */
+  discarded = 0
+  /** Whether a record did not fit into the response. */
+  isFull = false
+
+  constructor(bytesMax: number) {
+    this.bytesMax = Math.min(bytesMax, RESPONSE_BYTES_MAX)
+  }
+
+  /**
+   * The bytes that the response still has room for. It is 0 once the records that were read but did not fit exceed
+   * `RESPONSE_BYTES_MAX`, so that a large record is not read in vain from every partition.
+   */
+  get left(): number {
+    return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
+  }
+}
+
+export class PartitionFetch {
+  readonly batches = new BatchWriter()
+  /** Whether this partition gets no more records in this response, usually because a record did not fit. */
+  isFull = false
+  /** The offset at which the next read begins. `#sentEnd` is the offset after the last record batch in the response. */
+  offset: number
+  #sentEnd: number
+  readonly #context: RequestContext
+  readonly #wanted: FetchedPartition
+  readonly #isCommitted: boolean
+  /** The size of the stored batch that was added last, or 0. */
+  #batchBytes = 0
+
+  constructor(context: RequestContext, wanted: FetchedPartition, isCommitted: boolean) {
+    this.#context = context
+    this.#wanted = wanted
+    this.#isCommitted = isCommitted
+    this.offset = wanted.fetchOffset
+    this.#sentEnd = wanted.fetchOffset
+  }
+
+  /** Adds the records up to the end of the partition, as far as they fit. Rejects with KafkaError or MeshError. */
+  async read(stream: StreamMetadata, offsets: PartitionOffsets, budget: Budget): Promise<void> {
+    const before = this.batches.size
+    try {
+      await this.#read(stream, offsets, budget)
+    } finally {
+      budget.used += this.batches.size - before
+      budget.isFull ||= this.isFull && budget.left < this.#wanted.bytesMax - this.batches.size
+    }
+  }
+
+  async #read(stream: StreamMetadata, offsets: PartitionOffsets, budget: Budget): Promise<void> {
+    // The first record of a response is sent whatever its size, so that it cannot block the consumer.
+    const isFirst = budget.used === 0
+    const [context, batches] = [this.#context, this.batches]
+    const { number: partition, bytesMax: partitionMaxBytes } = this.#wanted
+    const end = this.#isCommitted ? offsets.stable : offsets.next
+    const most = Math.min(partitionMaxBytes, batches.size + budget.left)
+    const limit = () => (isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
+    let codecs: readonly number[] | undefined = codecsFor(context, storedConfigs(stream.config))
+    const visitor: Parameters<typeof visitPage>[2] = {
+      page: (messages) => {
+        // Preallocate the response's buffer, but not for records that are too large to be added at all.
+        const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
+        const expected = bytes < BACKLOG_BYTES ? bytes : BACKLOG_READS * bytes
+        const room = Math.max(0, most - batches.size)
+        if (messages.length > 1 || bytes <= room) batches.expect(Math.min(expected, room))
+      },
+      record: (offset, record) => {
+        const isAdded = batches.add(offset, record, limit())
+        if (isAdded) this.#sentEnd = offset + 1
+        else budget.discarded += (record.key?.length ?? 0) + (record.value?.length ?? 0) + record.headers.length
+        return isAdded
+      },
+      batch: (offset, count, batch) => {
+        // The first batch may exceed the partition's limit, but not that of the response. Some clients reject a larger
+        // response, so they get the records of such a batch in several responses.
+        const isAdded = batches.addStored(offset, batch, Math.min(limit(), budget.bytesMax))
+        if (isAdded) [this.#sentEnd, this.#batchBytes] = [offset + count, batch.length]
+        else if (limit() > most) codecs = undefined
+        else budget.discarded += batch.length
+        return isAdded
+      },
+    }
+    const source = { stream: stream.name, streamId: stream.id, partition, end, withAborted: !this.#isCommitted }
+    while (this.offset < end && !this.isFull) {
+      const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
+      // A stored batch is read whole. So stop if another batch of the previous one's size would not fit.
+      const page =
+        bytesMax > 0 && bytesMax >= this.#batchBytes
+          ? await visitPage(context, { ...source, offset: this.offset, bytesMax, codecs }, visitor)
+          : undefined
+      this.offset = page?.offset ?? this.offset
+      // A page that has stopped at a first batch that is too large is read again, as single records.
+      this.isFull = page === undefined || (page.isStopped && limit() === most)
+    }
+    if (this.isFull || this.#sentEnd >= this.offset) return
+    // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.
+    if (offsets.endsWithDeletion) batches.addEmpty(this.offset - 1, Date.now())
+    else batches.addMarker(this.offset - 1, Date.now())
+    this.#sentEnd = this.offset
+  }
+}
