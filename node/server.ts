@@ -309,6 +309,18 @@ export class Node {
       credentialsOf: (login, address) => credentialsOf(access, login, address),
       isDiskShort: () => space.isShort,
       hasCapacity: () => this.#hasCapacity(),
+      sessionRoutes: async () => {
+        const { methodsFor, serve } = await import('./adapters/amqp/management/api.ts')
+        const services = { ...adapterContextOf(this.#core, () => this.url), config: this.config }
+        const options = { name: 'management API', logger: false, reconnect: false } as const
+        return {
+          methodsFor,
+          serve(request, credentials, address) {
+            const remote = { address, protocol: 'amqp', bufferedBytes: 0, onDrain: () => () => {} }
+            return serve(services, () => services.connect({ ...credentials, ...options }, remote), request)
+          },
+        }
+      },
     }
   }
 

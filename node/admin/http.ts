@@ -8,7 +8,7 @@
  *     GET /readyz   200 while the node serves clients, else 503 with the reason
  *     GET /status   the status as JSON; ?stateHash=0 omits the hash, which reads the whole state
  *     GET /metrics  Prometheus' text format
- *     GET /api/…    a part of RabbitMQ's management API, with its own login and errors (management/api.ts)
+ *     /api/…        a part of RabbitMQ's management API, with its own login and errors (management/api.ts)
  *
  * If the cluster requires authentication, so do all routes that reveal or change queues and members (caller.ts). The
  * probes need none, since orchestrators have no credentials. The page at `/` shows the node's id and version only to
@@ -84,7 +84,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return dashboard.send(path, request, response)
     }
     if (management !== undefined && url !== undefined && isManagementPath(path)) {
-      if (request.method === 'OPTIONS') return sendMethods(response, readMethods)
+      if (request.method === 'OPTIONS') return sendMethods(response, [...readMethods, 'PUT', 'POST', 'DELETE'])
       return void management.serve(url, request, response)
     }
     const route = Object.hasOwn(open, path) ? open[path] : Object.hasOwn(guarded, path) ? guarded[path] : undefined

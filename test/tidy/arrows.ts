@@ -160,8 +160,8 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/amqp',
-    layers: words('codec errors.ts virtual-host.ts channel-context.ts mapping methods definitions .'),
-    packages: { node: ['node'], zod: ['node/adapters/amqp/definitions'] },
+    layers: words('codec errors.ts virtual-host.ts channel-context.ts mapping methods definitions . management'),
+    packages: { node: ['node'], zod: ['node/adapters/amqp/definitions', 'node/adapters/amqp/management/call.ts'] },
   },
   {
     ...adapterArea,
@@ -192,7 +192,13 @@ export const areas: readonly Area[] = [
     'server',
     'client storage net peers disk replica members gateway checkpointing admin backup requests core listeners offline ' +
       'adapter-shared adapter-list',
-    { folder: 'node', packages: { node: ['node'], nanoid: ['node/server.ts'] }, index: 'node/index.ts' },
+    {
+      folder: 'node',
+      packages: { node: ['node'], nanoid: ['node/server.ts'] },
+      // The management API's changes use the AMQP adapter's conversions, even if its port is not open.
+      files: { 'node/adapters/amqp/management/api.ts': ['node/server.ts'] },
+      index: 'node/index.ts',
+    },
   ),
   {
     // The nodes are a black box here: jepsen-lite only uses the SDK, the CLI, HTTP and the adapters' protocols.

@@ -1,6 +1,9 @@
 /** The server properties in `connection.start`. Clients use an extension only if it is listed here. */
 import type { Table } from './codec/types.ts'
 
+/** The version of RabbitMQ that clients see. */
+export const RABBITMQ_VERSION = '3.13.0'
+
 const capabilities: Table = {
   publisher_confirms: true,
   exchange_exchange_bindings: true,
@@ -18,7 +21,7 @@ const capabilities: Table = {
  * task with a countdown only if it sees RabbitMQ from 3.3 on, and since kombu 5.7 only below 4.0. With any other server
  * a worker stalls behind such tasks.
  */
-const compatibleWith: Table = { product: 'RabbitMQ', version: '3.13.0' }
+const compatibleWith: Table = { product: 'RabbitMQ', version: RABBITMQ_VERSION }
 
 export function serverProperties(version: string, clusterName: string): Table {
   return {

@@ -1,14 +1,16 @@
 /**
- * The read-only part of RabbitMQ's management HTTP API, below `/api/` (docs/reference/rabbitmq-management-api.md).
- * Every node answers from its own replica of the state.
+ * RabbitMQ's management HTTP API, below `/api/` (docs/reference/rabbitmq-management-api.md). Every node answers the
+ * requests of monitoring tools from its own replica of the state (routes.ts). The others get a session (forward.ts).
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { columnsOf } from './columns.ts'
-import { ApiError, notAuthenticated, unavailable } from './errors.ts'
+import { ApiError, notAuthenticated, notFound, unavailable } from './errors.ts'
+import { readJson, sendReply } from './forward.ts'
 import { logIn } from './login.ts'
 import { RowList, sendList, sendValue } from './response.ts'
-import { Routes } from './routes.ts'
+import { Routes, segmentsOf } from './routes.ts'
 import { ScanLimiter } from './scan-limiter.ts'
 import type { ManagedNode } from './source.ts'
 
@@ -27,6 +29,8 @@ export class ManagementApi {
   readonly #node: ManagedNode
   readonly #routes = new Routes()
   readonly #scans = new ScanLimiter()
+  /** Limits the requests that have a session and a body, separately from the scans. */
+  readonly #sessions = new ScanLimiter()
 
   constructor(node: ManagedNode) {
     this.#node = node
@@ -39,34 +43,43 @@ export class ManagementApi {
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
       if (error.status === 401) response.setHeader('WWW-Authenticate', 'Basic realm="meshmq", charset="UTF-8"')
-      if (error.status === 405) response.setHeader('Allow', 'GET, HEAD')
       sendValue(response, error.status, error.body)
     }
   }
 
-  async #serve({ pathname, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse) {
-    if (request.method !== 'GET' && request.method !== 'HEAD') {
-      const reason = "meshmq's management API is read-only; make changes over AMQP, or with the meshmq command"
-      throw new ApiError(405, { error: 'method_not_allowed', reason })
+  async #serve(url: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const segments = segmentsOf(url.pathname)
+    const method = request.method === 'HEAD' ? 'GET' : (request.method ?? '')
+    const route = this.#routes.find(segments)
+    const reads = route !== undefined && method === 'GET' ? route.reads : 'session'
+    const sessionRoutes = reads === 'session' ? await this.#node.source.sessionRoutes() : undefined
+    if (sessionRoutes !== undefined) {
+      checkMethod(url.pathname, method, [...(route ? ['GET'] : []), ...sessionRoutes.methodsFor(segments)], response)
     }
-    const { reads, handle } = this.#routes.find(pathname)
     const { socket } = request
     const local = { host: socket.localAddress ?? '', port: socket.localPort ?? 0 }
-    const user = await logIn(this.#node, request)
+    const { user, credentials } = await logIn(this.#node, request)
+    const query = url.searchParams
     const select = columnsOf(query)
     const answer = async () => {
       // The client may have given up while its request waited.
       if (socket.destroyed) return
       if (reads !== 'node') this.#checkReady()
       if (!this.#node.access.isCurrent(user)) throw notAuthenticated()
-      const value = await handle({ ...this.#node, user, query, local })
+      if (sessionRoutes !== undefined) {
+        const body = await readJson(request, segments[0] === 'definitions' && this.#node.access.may(user, 'admin'))
+        const fields = { method, segments, user: user.kind === 'user' ? user.name : '', query, body }
+        return await sendReply(response, await sessionRoutes.serve(fields, credentials, socket.remoteAddress), select)
+      }
+      const value = await route!.handle({ ...this.#node, user, query, local })
       if (value instanceof RowList) await sendList(response, value, select)
       else sendValue(response, 200, select(value as object))
     }
     for (let polls = 0; reads !== 'node' && polls < READY_POLLS && !this.#node.report.ready().ok; polls++) {
       await setTimeout(POLL_MS, undefined, { ref: false })
     }
-    await (reads === 'all queues' ? this.#scans.run(user.name, answer) : answer())
+    const limiter = reads === 'session' ? this.#sessions : reads === 'all queues' ? this.#scans : undefined
+    await (limiter === undefined ? answer() : limiter.run(user.name, answer))
   }
 
   /**
@@ -77,4 +90,15 @@ export class ManagementApi {
     const { reason } = this.#node.report.ready()
     if (reason !== undefined) throw unavailable(reason)
   }
+}
+
+/** Throws ApiError unless the method is one of those that are served for the path. */
+function checkMethod(path: string, method: string, served: readonly string[], response: ServerResponse): void {
+  if (served.length === 0) throw notFound(`meshmq does not serve ${path}`)
+  if (served.includes(method)) return
+  response.setHeader('Allow', served.join(', ').replace('GET', 'GET, HEAD'))
+  throw new ApiError(405, {
+    error: 'method_not_allowed',
+    reason: `meshmq serves only ${served.join(', ')} for ${path}`,
+  })
 }

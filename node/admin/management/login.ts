@@ -1,15 +1,18 @@
 /** Authenticates a request to the management API: `Basic` by the rules of an AMQP login, or `Bearer` with a token. */
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../../wire/errors.ts'
-import type { User } from '../../auth/access.ts'
+import type { Credentials, User } from '../../auth/access.ts'
 import { credentialsOf, rejectionFor } from '../caller.ts'
 import { ApiError, notAuthenticated, unavailable } from './errors.ts'
 import type { ManagedNode } from './source.ts'
 
 const GUEST = 'guest'
 
-/** Authenticates a request to the management API and returns its user. Rejects with ApiError. */
-export async function logIn(node: ManagedNode, request: IncomingMessage): Promise<User> {
+/** Authenticates a request to the management API and returns its user and credentials. Rejects with ApiError. */
+export async function logIn(
+  node: ManagedNode,
+  request: IncomingMessage,
+): Promise<{ readonly user: User; readonly credentials: Credentials }> {
   const { access, report, source } = node
   checkOrigin(node, request)
   const { token, user, password = '' } = credentialsOf(request.headers.authorization)
@@ -21,7 +24,7 @@ export async function logIn(node: ManagedNode, request: IncomingMessage): Promis
   try {
     const isAnonymous = user === GUEST && password === GUEST
     const credentials = user === undefined ? { token } : source.credentialsOf({ user, password, isAnonymous }, address)
-    return await access.authenticate(credentials, address)
+    return { user: await access.authenticate(credentials, address), credentials }
   } catch (thrown) {
     const error = rejectionFor(thrown, readiness)
     if (!(error instanceof MeshError)) throw error

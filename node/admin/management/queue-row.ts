@@ -1,4 +1,5 @@
 /** A queue or stream as RabbitMQ's management API describes it. */
+import type { PolicyStats } from '../../../wire/model/policies/policy.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../wire/model/stream.ts'
 import type { Call } from './source.ts'
@@ -45,12 +46,12 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
     } = amqp ?? {}
     const type = rest['x-queue-type'] ?? 'classic'
     const declared: Record<string, unknown> = { ...rest, 'x-queue-type': type }
-    const policy: Record<string, number> = {}
+    const policy = { ...stats.policies?.definition }
     for (const setting of Object.keys(policyKeys) as (keyof typeof policyKeys)[]) {
       const value = stats[setting]
       if (value === undefined) continue
       if (stats.overridden?.includes(setting)) policy[policyKeys[setting]] = value
-      else declared[`x-${policyKeys[setting]}`] ??= value
+      else if (stats.policies?.setBy[setting] === undefined) declared[`x-${policyKeys[setting]}`] ??= value
     }
     return {
       name,
@@ -63,6 +64,7 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
       auto_delete: autoDelete,
       exclusive,
       arguments: declared,
+      ...policyNames(stats.policies),
       effective_policy_definition: policy,
       consumers: stats.consumers,
       message_stats: messageStats(stats, source.rates.ratesOf(counts.id)),
@@ -70,6 +72,11 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
       ...(type === 'quorum' && replicas),
     }
   }
+}
+
+/** The fields that name the policies of a queue or stream. JSON leaves out those that are undefined. */
+function policyNames(policies: PolicyStats | undefined): object {
+  return { policy: policies?.policy, operator_policy: policies?.operatorPolicy }
 }
 
 function streamFields(stream: StreamCounts): object {
@@ -82,7 +89,8 @@ function streamFields(stream: StreamCounts): object {
     auto_delete: false,
     exclusive: false,
     arguments: { ...declared, 'x-queue-type': 'stream' },
-    effective_policy_definition: {},
+    ...policyNames(stream.policies),
+    effective_policy_definition: stream.policies?.definition ?? {},
     consumers: 0,
     message_stats: { publish: stream.appended },
     ...depthFields(countsOfStream(stream)),

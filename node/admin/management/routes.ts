@@ -1,6 +1,9 @@
-/** The routes of the management API, below `/api/`. A `*` matches one path segment, which the handler gets. */
+/**
+ * The routes of the management API that are answered from the replica, below `/api/`. A `*` matches one path segment,
+ * which the handler gets.
+ */
 import { nodes, overview, RABBITMQ_VERSION, virtualHosts, whoami } from './cluster.ts'
-import { badRequest, notFound } from './errors.ts'
+import { badRequest } from './errors.ts'
 import * as health from './health.ts'
 import { listQueues, showQueue } from './queues.ts'
 import { RegexFilter } from './regex-filter.ts'
@@ -58,18 +61,20 @@ export class Routes {
     return { words: path.split('/'), reads, handler }
   })
 
-  /** Returns the route for a request path that begins with `/api`. Throws ApiError if there is none. */
-  find(path: string): Route {
-    const segments = path.split('/').slice(2).map(decodeSegment)
+  /** Returns the route for the segments of a path, if there is one. */
+  find(segments: readonly string[]): Route | undefined {
     const route = this.#table.find(
       ({ words }) => words.length === segments.length && words.every((word, i) => word === '*' || word === segments[i]),
     )
-    if (route === undefined) {
-      throw notFound(`meshmq does not serve ${path}; it serves overview, queues, vhosts, nodes and the health checks`)
-    }
+    if (route === undefined) return undefined
     const parameters = segments.filter((_, i) => route.words[i] === '*')
     return { reads: route.reads, handle: (call) => route.handler(call, ...parameters) }
   }
+}
+
+/** Returns the decoded segments of a path that begins with `/api`. A final slash is ignored, as in RabbitMQ. */
+export function segmentsOf(path: string): string[] {
+  return path.replace(/\/$/, '').split('/').slice(2).map(decodeSegment)
 }
 
 function decodeSegment(segment: string): string {

@@ -6,7 +6,7 @@ import type { Machine } from '../../machine/index.ts'
 import type { AdminSource } from '../source.ts'
 
 export interface ManagementSource {
-  /** The node's replica of the state. The API only reads it. */
+  /** The node's replica of the state. The routes in this folder only read it. */
   readonly replica: { readonly machine: Machine }
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
@@ -25,6 +25,32 @@ export interface ManagementSource {
   isDiskShort(): boolean
   /** Whether the node can take one more client. */
   hasCapacity(): boolean
+  /** Loads the routes that need a session of their caller (forward.ts). */
+  sessionRoutes(): Promise<SessionRoutes>
+}
+
+export interface SessionRoutes {
+  /** Returns the methods that are served for a path, given by its decoded segments below `/api/`. */
+  methodsFor(segments: readonly string[]): string[]
+  /** Serves a request in a session with these credentials. Errors become replies. */
+  serve(request: SessionRequest, credentials: Credentials, address: string | undefined): Promise<SessionReply>
+}
+
+export interface SessionRequest {
+  readonly method: string
+  readonly segments: readonly string[]
+  /** The name of the caller. Empty if it is no user. */
+  readonly user: string
+  readonly query: URLSearchParams
+  readonly body: Readonly<Record<string, unknown>>
+}
+
+/** A response. It has `rows` if its body is a list. */
+export interface SessionReply {
+  readonly status: number
+  readonly body?: object
+  readonly rows?: Iterable<object>
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 /** The parts of a node that the management API uses: its replicated state, its status, and its permission checks. */

@@ -63,8 +63,8 @@ export class View {
     this.checkHost(vhost)
     const { access, user } = this.#call
     const fullName = this.#namespaceOf(vhost).fullName(name)
-    if (!this.observes && !access.may(user, 'queues', fullName)) {
-      throw notPermitted(missingPermission(user.name, 'queues', fullName))
+    if (!this.observes && !access.may(user, 'read', fullName)) {
+      throw notPermitted(missingPermission(user.name, 'read', fullName))
     }
     const stream = this.#machine.streams.counts(fullName)
     const counts = stream === undefined ? this.#machine.queues.get(fullName) : countsOfStream(stream)
@@ -92,9 +92,7 @@ export class View {
    */
   #seesQueue(fullName: string): boolean {
     const { access, user } = this.#call
-    return (
-      this.observes || (this.#machine.queues.ownerOf(fullName) === undefined && access.may(user, 'queues', fullName))
-    )
+    return this.observes || (this.#machine.queues.ownerOf(fullName) === undefined && access.may(user, 'read', fullName))
   }
 
   /** A user sees a virtual host by the same rule that admits an AMQP connection to it. */

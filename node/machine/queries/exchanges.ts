@@ -9,7 +9,10 @@ import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from
 /** Returns the exchange's settings and whether it leads to a headers exchange. Undefined if it does not exist. */
 export function exchangeState(state: State, name: string): ExchangeState | undefined {
   const exchange = state.exchanges.get(name)
-  return exchange && { ...infoOf(exchange), reachesHeaders: reachesHeaders(state, exchange) }
+  if (exchange === undefined) return undefined
+  // `alternate` stays the declared one, since AMQP compares declarations with it.
+  const policies = exchange.policies && { policies: exchange.policies.stats({}) }
+  return { ...infoOf(exchange), ...policies, reachesHeaders: reachesHeaders(state, exchange) }
 }
 
 /**

@@ -11,6 +11,8 @@ export interface CallOptions {
   /** `user:password`. Default `guest:guest`. Null: no Basic login. */
   readonly auth?: string | null
   readonly method?: string
+  /** The body of the request. Anything but a string is sent as JSON. */
+  readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>
 }
 
@@ -28,7 +30,7 @@ export function openApi(url: string, path: string, options: CallOptions = {}): P
     const target = { hostname, port, path: `/api/${path}`, agent: false }
     request({ ...target, auth: 'guest:guest', ...options }, resolve)
       .on('error', reject)
-      .end()
+      .end(typeof options.body === 'string' ? options.body : JSON.stringify(options.body))
   })
 }
 

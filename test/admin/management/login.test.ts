@@ -64,7 +64,7 @@ describe('a cluster with users', () => {
     expect((await shop('queues/%2F?page=1')).body).toMatchObject({ total_count: 1, filtered_count: 1 })
     expect((await shop('queues/%2F/shop.orders')).body.messages).toBe(1)
     for (const name of ['payroll', 'shop.secret', 'missing']) {
-      const reason = `the user 'shop' lacks the right 'queues' for '${name}'`
+      const reason = `the user 'shop' lacks the right 'read' for '${name}'`
       expect(await shop(`queues/%2F/${name}`)).toMatchObject({ status: 401, body: { error: 'not_authorised', reason } })
     }
     expect((await shop('queues/%2F/shop.reply')).status).toBe(404)

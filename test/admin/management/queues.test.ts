@@ -159,7 +159,7 @@ it.each([
   ['queues/%2F/nope', 404, 'Object Not Found', 'Not Found'],
   ['nodes/nope', 404, 'Object Not Found', 'Not Found'],
   ['aliveness-test/nope', 404, 'Object Not Found', 'Not Found'],
-  ['exchanges', 404, 'Object Not Found', 'meshmq does not serve /api/exchanges'],
+  ['channels', 404, 'Object Not Found', 'meshmq does not serve /api/channels'],
   ['queues/%2F/%zz', 400, 'bad_request', 'not percent-encoded'],
   ['queues?page=x', 400, 'bad_request', 'Pagination parameters are invalid'],
   ['queues?page=0', 400, 'invalid_pagination_parameters', 'page number 0, page size undefined'],
@@ -171,10 +171,10 @@ it.each([
   expect(await api(path)).toMatchObject({ status, body: { error, reason: expect.stringContaining(reason) } })
 })
 
-it('changes nothing, and leaves the other routes alone', async () => {
+it('names the methods of a path, and leaves the other routes alone', async () => {
   for (const method of ['DELETE', 'PUT', 'POST']) {
-    const { status, headers, body } = await api('queues/%2F/list.a', { method })
-    expect([status, headers.allow, body.reason]).toEqual([405, 'GET, HEAD', expect.stringContaining('read-only')])
+    const { status, headers, body } = await api('queues/%2F', { method })
+    expect([status, headers.allow, body.reason]).toEqual([405, 'GET, HEAD', expect.stringContaining('only GET')])
   }
   expect(await api('queues', { method: 'HEAD' })).toMatchObject({ status: 200, body: undefined })
   expect((await api('queues/%2F/list.a')).body.messages).toBe(2)

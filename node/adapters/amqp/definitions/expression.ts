@@ -1,10 +1,13 @@
 /**
- * The regular expressions of RabbitMQ's policies and permissions. An expression is evaluated for known names. For names
+ * The regular expressions of RabbitMQ's permissions. An expression is evaluated for known names. For names
  * that do not exist yet it is converted to word patterns, which never match more than the expression does.
  */
+
 import { createContext, Script } from 'node:vm'
+import { MeshError } from '../../../../wire/errors.ts'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
+import { Regex, type StepCounter } from '../../../../wire/model/policies/regex.ts'
 
 // A regular expression is expanded into the alternatives that it can match, as `a(b|c)` into `ab` and `ac`. Each
 // alternative is a string of literal characters and of the following markers for anchors and wildcards.
@@ -20,6 +23,8 @@ const ALTERNATIVES_MAX = 200
 const SOURCE_CHARS_MAX = 4096
 /** The time limit for evaluating an expression, which stops one that backtracks exponentially. */
 const TIMEOUT_MS = 5000
+/** The most steps of the linear-time engine for all expressions of one translation in a node: a fraction of a second. */
+const STEPS_MAX = 5_000_000
 
 const tokens = /\\.|\[(?:\\.|[^\]])*\]|\(\?(?:[:=!]|<[=!]?)|(?:[*+?]|\{\d+,?\d*\})\??|./gsu
 /** Syntax that JavaScript accepts with another meaning than PCRE. */
@@ -39,10 +44,17 @@ export class Expression {
   /** Every name that the expression matches begins with one of these prefixes. */
   readonly #prefixes: readonly string[]
   #regExp: RegExp | undefined
+  readonly #linear: { readonly regex: Regex; readonly counter: StepCounter } | undefined
 
-  constructor(source: string) {
+  /**
+   * A node must not wait for an expression that backtracks. So it passes `counter`, and the expression is then evaluated
+   * in linear time, within a budget that all expressions with this counter share.
+   */
+  constructor(source: string, counter?: StepCounter) {
     this.source = source
-    this.#regExp = compile(source)
+    const regex = counter && Regex.compile(source)
+    this.#linear = regex instanceof Regex ? { regex, counter: counter! } : undefined
+    this.#regExp = typeof regex === 'string' ? undefined : compile(source)
     const all = this.#regExp === undefined ? [OTHER] : expand(source.match(tokens)?.reverse() ?? [])
     const alternatives = all.filter((each) => each !== START + END)
     const converted = alternatives.map(patternOf)
@@ -56,10 +68,12 @@ export class Expression {
     return this.#regExp !== undefined
   }
 
-  /** Returns the names that match, or none if the expression is not usable. */
+  /** Returns the names that match, or none if the expression is not usable. Throws MeshError LimitExceeded. */
   filter(names: readonly string[]): string[] {
     if (this.#regExp === undefined) return []
     if (this.patterns.includes('#')) return [...names]
+    const linear = this.#linear
+    if (linear !== undefined) return names.filter((name) => matchesWithinBudget(linear.regex, name, linear.counter))
     Object.assign(scope, { regExp: this.#regExp, subjects: names.map(bytesOf) })
     try {
       const matches = filtering.runInContext(scope, { timeout: TIMEOUT_MS }) as boolean[]
@@ -74,6 +88,15 @@ export class Expression {
   mayOverlap(other: Expression): boolean {
     return this.#prefixes.some((a) => other.#prefixes.some((b) => a.startsWith(b) || b.startsWith(a)))
   }
+}
+
+/** Matches a name with the linear-time engine. Throws MeshError LimitExceeded once the counter's budget is used up. */
+export function matchesWithinBudget(regex: Regex, name: string, counter: StepCounter): boolean {
+  if (counter.steps < STEPS_MAX) return regex.matches(Buffer.from(name), counter)
+  throw new MeshError(
+    'LimitExceeded',
+    "the regular expressions take too long for a node; use 'meshmq definitions import'",
+  )
 }
 
 /** Converts a string to one character for each UTF-8 byte, since RabbitMQ's regular expressions match bytes. */

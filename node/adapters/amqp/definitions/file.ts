@@ -24,7 +24,7 @@ const policyFields = {
   priority: z.number().default(0),
   'apply-to': z.string().default('all'),
 }
-const policy = z.object({ name, vhost, ...policyFields })
+export const policySchema = z.object({ name, vhost, ...policyFields })
 const parameter = z.object({ name, vhost, component: z.string(), value: z.unknown() })
 
 const schema = z.object({
@@ -68,7 +68,7 @@ const schema = z.object({
       arguments: table,
     }),
   ),
-  policies: list(policy),
+  policies: list(policySchema),
   parameters: list(parameter),
   global_parameters: list(z.object({ name, value: z.unknown() })),
   // Only the export of a single virtual host has these fields.
@@ -76,6 +76,13 @@ const schema = z.object({
   default_queue_type: queueType,
   metadata,
 })
+
+/** The schemas of single items, which the management API gets as the bodies of requests. */
+export const userSchema = schema.shape.users.unwrap().element
+export const permissionSchema = schema.shape.permissions.unwrap().element
+export const exchangeSchema = schema.shape.exchanges.unwrap().element
+export const queueSchema = schema.shape.queues.unwrap().element
+export const bindingSchema = schema.shape.bindings.unwrap().element
 
 /** The sections whose items belong to a virtual host. */
 const HOST_SECTIONS = [
@@ -92,7 +99,7 @@ const SHARED_SECTIONS = ['queues', 'exchanges', 'users']
 const VERSION_FIELDS = ['rabbit_version', 'rabbitmq_version']
 
 type Parsed = z.infer<typeof schema>
-export type FilePolicy = z.infer<typeof policy>
+export type FilePolicy = z.infer<typeof policySchema>
 export type FileUser = Parsed['users'][number]
 
 /** The items of one virtual host. */
@@ -167,11 +174,16 @@ export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?:
   }
 }
 
-function parse<T>(type: z.ZodType<T>, value: unknown, at: readonly PropertyKey[]): T {
+/** Validates a single item. Throws MeshError Validation, which names the field. */
+export function parseFields<T>(type: z.ZodType<T>, value: unknown): T {
+  return parse(type, value, [], (problem) => new MeshError('Validation', problem))
+}
+
+function parse<T>(type: z.ZodType<T>, value: unknown, at: readonly PropertyKey[], errorOf = invalid): T {
   const { data, error } = type.safeParse(value)
   if (error === undefined) return data
   const { path, message } = error.issues[0]!
-  throw invalid(`${toDotPath([...at, ...path])}: ${message.replace(/^Invalid \w+: /, '')}`)
+  throw errorOf(`${toDotPath([...at, ...path])}: ${message.replace(/^Invalid \w+: /, '')}`)
 }
 
 function booleanOf(value: unknown): unknown {

@@ -1,6 +1,7 @@
 /** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
 
 import { overlaps } from '../../../../wire/model/permissions.ts'
+import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from './expression.ts'
 import type { FileHost } from './file.ts'
@@ -26,12 +27,15 @@ export class Host {
   readonly namespace: Namespace
   /** The first word of the full names in the virtual host. Undefined for `/`. */
   readonly prefix: string | undefined
+  /** Counts the steps of regular expressions if the translation runs in a node, which has a budget for them. */
+  readonly counter: StepCounter | undefined
   /** The prefixes of all virtual hosts, in the file and in the cluster. */
   readonly #prefixes: ReadonlySet<string>
   readonly #omissions: Omission[]
   readonly #expressions = new Map<string, Expression>()
 
-  constructor(file: FileHost, prefixes: ReadonlySet<string>, omissions: Omission[]) {
+  constructor(file: FileHost, prefixes: ReadonlySet<string>, omissions: Omission[], counter?: StepCounter) {
+    this.counter = counter
     this.file = file
     this.namespace = new Namespace(file.name, prefixes)
     this.prefix = this.namespace.prefix
@@ -44,7 +48,7 @@ export class Host {
   }
 
   expression(source: string): Expression {
-    if (!this.#expressions.has(source)) this.#expressions.set(source, new Expression(source))
+    if (!this.#expressions.has(source)) this.#expressions.set(source, new Expression(source, this.counter))
     return this.#expressions.get(source)!
   }
 

@@ -1,4 +1,5 @@
 /** Translates RabbitMQ's policies and operator policies to those of the cluster, and reports what does not carry over. */
+
 import {
   type Policy,
   type PolicyDefinition,
@@ -6,12 +7,11 @@ import {
   policyKeyProblem,
   policyProblem,
 } from '../../../../wire/model/policies/policy.ts'
-import { Regex } from '../../../../wire/model/policies/regex.ts'
+import { Regex, type StepCounter } from '../../../../wire/model/policies/regex.ts'
+import { matchesWithinBudget } from './expression.ts'
 import type { FilePolicy } from './file.ts'
 import { DEAD_LETTERS, type Host } from './host.ts'
 import type { Topology } from './topology.ts'
-
-const encoder = new TextEncoder()
 
 export function translatePolicies(host: Host, { queues, streams }: Topology): Policy[] {
   const { namespace, file } = host
@@ -29,11 +29,17 @@ export function translatePolicies(host: Host, { queues, streams }: Topology): Po
  * restricted to those if its pattern matches one of `foreign`, the names of other protocols' queues and streams, or is
  * so general that it matches the cluster's dead-letter queue, as `.*` does.
  */
-export function policyOf(given: FilePolicy, operator: boolean, foreign: readonly string[] = []): Policy {
+export function policyOf(
+  given: FilePolicy,
+  operator: boolean,
+  foreign: readonly string[] = [],
+  counter?: StepCounter,
+): Policy {
   const { name, vhost, pattern, priority } = given
   const regex = Regex.compile(pattern)
   const names = vhost === '/' ? [DEAD_LETTERS, ...foreign] : foreign
-  const amqpOnly = typeof regex !== 'string' && names.some((each) => regex.matches(encoder.encode(each)))
+  const amqpOnly =
+    typeof regex !== 'string' && names.some((each) => matchesWithinBudget(regex, each, counter ?? { steps: 0 }))
   const [applyTo, definition] = [given['apply-to'] as PolicyTarget, given.definition as PolicyDefinition]
   return { policy: name, virtualHost: vhost, operator, pattern, definition, applyTo, priority, amqpOnly }
 }
@@ -62,7 +68,7 @@ function translateKind(
       return problem === undefined
     })
     const definition = Object.fromEntries(supported)
-    const policy = policyOf({ ...given, vhost: host.file.name, definition }, operator, foreign)
+    const policy = policyOf({ ...given, vhost: host.file.name, definition }, operator, foreign, host.counter)
     const regex = Regex.compile(given.pattern)
     const problem = typeof regex === 'string' ? `its pattern cannot be used: ${regex}` : policyProblem(policy)
     if (problem === undefined) policies.push(policy)

@@ -1,6 +1,8 @@
 /** Translates RabbitMQ's `definitions.json` to the cluster's definitions, and lists what does not carry over. */
+
 import type { Definitions } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
 import type { FileHost, RabbitFile } from './file.ts'
@@ -23,15 +25,21 @@ export interface Translation {
 
 /**
  * Translates a parsed RabbitMQ file to definitions for the cluster whose present definitions are `current`. With
- * `keepsOpen` no user is created, so that the cluster keeps its anonymous access. Throws MeshError Validation.
+ * `keepsOpen` no user is created, so that the cluster keeps its anonymous access. A node passes `counter`, which
+ * bounds the work for regular expressions. Throws MeshError Validation or LimitExceeded.
  */
-export async function translate(file: RabbitFile, current: Definitions, keepsOpen: boolean): Promise<Translation> {
+export async function translate(
+  file: RabbitFile,
+  current: Definitions,
+  keepsOpen: boolean,
+  counter?: StepCounter,
+): Promise<Translation> {
   const omissions: Omission[] = []
   const existing = current.virtualHosts ?? []
   const accepted = file.hosts.filter((host) => isAccepted(host, existing, omissions))
   const virtualHosts = accepted.map(({ name }) => name).filter((name) => name !== ROOT_HOST)
   const prefixes = new Set([...existing, ...virtualHosts].map(prefixOf))
-  const hosts = accepted.map((host) => new Host(host, prefixes, omissions))
+  const hosts = accepted.map((host) => new Host(host, prefixes, omissions, counter))
   const topology = new Topology(current)
   for (const host of hosts) topology.add(host)
   const policies = hosts.flatMap((host) => translatePolicies(host, topology))

@@ -70,7 +70,7 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
  * Converts the cluster's exchange settings back to an AMQP declaration, with the arguments that a redeclaration must
  * match.
  */
-function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
+export function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
   const { kind, durable = true, autoDelete = false, internal = false, alternate, delayed } = settings
   const type = kind === 'consistent-hash' ? 'x-consistent-hash' : kind
   const table: Table = {

@@ -1,0 +1,137 @@
+/**
+ * Converts between a user's patterns and RabbitMQ's three regular expressions for one virtual host. The cluster stores
+ * only patterns, so the expressions that are shown are derived from them, and may differ from those that were set.
+ */
+import { MeshError } from '../../../../wire/errors.ts'
+import { decodeName } from '../../../../wire/model/name-escape.ts'
+import {
+  type FinePermission,
+  finePermissions,
+  includesPattern,
+  isAllowed,
+  type Permissions,
+  sharesNames,
+  splitKind,
+} from '../../../../wire/model/permissions.ts'
+import { allOf, type Namespace, prefixIn } from '../../../../wire/model/virtual-host.ts'
+import { readRabbitFile } from '../definitions/file.ts'
+import { Host, type Omission } from '../definitions/host.ts'
+import { translatePermissions } from '../definitions/permissions.ts'
+
+export type Expressions = Readonly<Record<FinePermission, string>>
+export type Patterns = Permissions
+
+/** The lists of patterns that RabbitMQ's permissions determine. */
+const LISTS = ['queues', ...finePermissions, 'publish', 'subscribe'] as const
+type Lists = Record<(typeof LISTS)[number], string[]>
+
+/** Returns what the user may do in the virtual host, or undefined if that is nothing. */
+export function expressionsIn({ rights, denied = {} }: Patterns, host: Namespace): Expressions | undefined {
+  const expressionOf = (permission: FinePermission) => {
+    const [allowed, excluded] = [rights, denied].map((lists) => [
+      ...new Set(
+        [...(lists.queues ?? []), ...(lists[permission] ?? [])].flatMap((each) => localExpression(each, host)),
+      ),
+    ]) as [string[], string[]]
+    if (allowed.length === 0 || excluded.includes('.*')) return ''
+    if (allowed.includes('.*') && excluded.length === 0) return '.*'
+    const exceptions = excluded.length === 0 ? '' : `(?!(${excluded.join('|')})$)`
+    return `^${exceptions}${allowed.includes('.*') ? '.*' : `(${allowed.join('|')})`}$`
+  }
+  const expressions = { configure: expressionOf('configure'), write: expressionOf('write'), read: expressionOf('read') }
+  return Object.values(expressions).some(Boolean) ? expressions : undefined
+}
+
+/**
+ * Returns the user's patterns after its permissions in one virtual host were replaced. Those in other virtual hosts
+ * keep their meaning. Throws MeshError Precondition if patterns cannot express the result.
+ */
+export function withExpressions(
+  user: Patterns & { readonly user: string },
+  host: Namespace,
+  { configure, write, read }: Expressions,
+  prefixes: ReadonlySet<string>,
+  omissions: Omission[],
+): Patterns {
+  const file = readRabbitFile({ permissions: [{ user: user.user, configure, write, read }] }, host.name).hosts[0]!
+  const wanted: Patterns = translatePermissions(
+    user.user,
+    [new Host(file, prefixes, omissions, { steps: 0 })],
+    prefixes,
+  )
+  const isInHost = (pattern: string) => prefixIn(splitKind(pattern)[1], prefixes) === host.prefix
+  const [rights, denied] = [listsOf(user.rights), listsOf(user.denied)]
+  const [wantedRights, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
+  const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
+  for (const list of LISTS) {
+    // The wildcards of `/` may be all that gives the user other virtual hosts, which must stay open without them.
+    const open = others.filter(
+      (all) => rights[list].some((each) => includesPattern(each, all)) && !denied[list].includes(all),
+    )
+    const kept = [...rights[list].filter((each) => !isInHost(each)), ...open]
+    const isOpen = (all: string) => others.includes(all) && isAllowed(user, list, all)
+    const added = wantedDenied[list].filter((each) => (host.prefix === undefined ? !isOpen(each) : isInHost(each)))
+    rights[list] = [...new Set([...kept, ...wantedRights[list]])]
+    denied[list] = [...new Set([...denied[list].filter((each) => !isInHost(each)), ...added])]
+  }
+  if (host.prefix !== undefined) {
+    // The wildcards of `/` also match the names in this virtual host, so they are denied unless all of it is wanted.
+    const all = allOf(host.prefix)
+    for (const list of [...finePermissions, 'publish', 'subscribe'] as const) {
+      const sources = list === 'publish' || list === 'subscribe' ? rights[list] : [...rights.queues, ...rights[list]]
+      const isReached = sources.some((each) => !isInHost(each) && sharesNames(each, all))
+      if (isReached && !isAllowed(wanted, list, all)) denied[list].push(all)
+    }
+  }
+  const result = { rights, denied }
+  for (const list of LISTS) {
+    const needed = [
+      ...wantedRights[list].filter((each) => isAllowed(wanted, list, each)),
+      ...(user.rights[list] ?? []).filter(
+        (each) => !isInHost(each) && prefixIn(each, prefixes) && isAllowed(user, list, each),
+      ),
+    ]
+    const lost = needed.find((each) => !isAllowed(result, list, each) && prefixIn(each, prefixes) !== undefined)
+    if (lost === undefined) continue
+    const cause = `a user with wildcards in '/' has either all of another virtual host or nothing of it`
+    throw new MeshError('Precondition', `the user '${user.user}' cannot have '${list}' for '${lost}': ${cause}`)
+  }
+  return result
+}
+
+/** Returns the user's patterns without those for the virtual host with this prefix. */
+export function withoutHost({ rights, denied }: Patterns, prefix: string): Patterns {
+  const without = (lists: Lists) =>
+    Object.fromEntries(LISTS.map((list) => [list, lists[list].filter((each) => !each.startsWith(`${prefix}.`))]))
+  return { rights: { ...rights, ...without(listsOf(rights)) }, denied: { ...denied, ...without(listsOf(denied)) } }
+}
+
+function listsOf(lists: Patterns['denied'] = {}): Lists {
+  return Object.fromEntries(LISTS.map((list) => [list, [...(lists[list] ?? [])]])) as Lists
+}
+
+/** Converts a pattern to a regular expression for the names in the virtual host. Returns none if it is about others. */
+function localExpression(pattern: string, host: Namespace): string[] {
+  if (splitKind(pattern)[0] !== undefined) return []
+  // AMQP clients do not use the cluster's own queues.
+  if (host.prefix === undefined)
+    return host.contains(pattern) && !pattern.startsWith('meshmq.') ? [toExpression(pattern)] : []
+  if (includesPattern(pattern, allOf(host.prefix))) return ['.*']
+  const [first, ...rest] = pattern.split('.')
+  if (first === '#') return [toExpression(pattern)]
+  return (first === '*' || first === host.prefix) && rest.length > 0 ? [toExpression(rest.join('.'))] : []
+}
+
+function toExpression(pattern: string): string {
+  if (pattern === '#' || pattern === '*.#') return '.*'
+  const literal = (text: string) => decodeName(text).replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const isPrefix = /[^.]\*$/.test(pattern)
+  const words = (isPrefix ? pattern.slice(0, -1) : pattern).split('.')
+  const parts = words.map((word, i) => {
+    // A `#` may stand for no word at all, so it includes the dot that separates it from its neighbour.
+    if (word === '#') return i === 0 ? '(.*\\.)?' : '(\\..*)?'
+    const dot = i === 0 || (i === 1 && words[0] === '#') ? '' : '\\.'
+    return dot + (word === '*' ? '[^.]+' : literal(word))
+  })
+  return parts.join('') + (isPrefix ? '.*' : '')
+}

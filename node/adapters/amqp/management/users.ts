@@ -1,0 +1,76 @@
+/** The routes below `/api/users`, except those for permissions. */
+import type { UserInfo, UserRights } from '../../../../client/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { userSchema } from '../definitions/file.ts'
+import type { Omission } from '../definitions/host.ts'
+import { translateUsers } from '../definitions/users.ts'
+import { bodyOf, type Call, list, missing, NO_CONTENT, one, type Reply, stored } from './call.ts'
+
+/**
+ * Stands for the hash of a password, which is not in RabbitMQ's format and is never shown. An empty hash would mean that
+ * the user has no password, so a tool that sends a user back would remove it.
+ */
+const HIDDEN_HASH = 'hidden'
+
+export async function listUsers({ client }: Call): Promise<Reply> {
+  return list((await client.admin.users()).map(userRow))
+}
+
+export async function showUser(call: Call, name: string): Promise<Reply> {
+  return one(userRow(await userNamed(call, name)))
+}
+
+/** Creates the user, or changes its tags and password. Its permissions and tokens stay. */
+export async function putUser(call: Call, name: string): Promise<Reply> {
+  const given = bodyOf(call, userSchema, { name })
+  const known = (await call.client.admin.users()).find(({ user }) => user === name)
+  const hash = given.password_hash === HIDDEN_HASH ? undefined : given.password_hash
+  const problems: Omission[] = []
+  const context = { hosts: [], prefixes: new Set<string>(), newPrefixes: [], existing: [], keepsOpen: false }
+  const credentials = { ...given, password_hash: hash, tags: [], limits: {} }
+  const [translated] = await translateUsers([credentials], { ...context, omissions: problems })
+  if (translated === undefined || (hash && translated.password === undefined)) {
+    throw new MeshError('Validation', `the user '${name}': ${problems[0]!.reason}`)
+  }
+  const password = translated.password ?? (hash === '' || given.password === '' ? null : undefined)
+  const admin = given.tags.includes('administrator')
+  if (call.services.access.isOpen && !(admin && password)) {
+    throw new MeshError(
+      'Precondition',
+      'the first user ends anonymous access, so it must be an administrator with a password',
+    )
+  }
+  // An administrator of RabbitMQ may set policies and delete virtual hosts, which needs `manage`. No other tag stands
+  // for `manage`, so other users keep it as it is.
+  const manage = (admin || known?.rights.admin) && { manage: admin }
+  const rights = { admin, observe: given.tags.includes('monitoring'), ...manage }
+  await call.raw.command({ type: 'setUser', user: name, rights, ...(password !== undefined && { password }) })
+  const ignored = given.tags.filter((tag) => !['administrator', 'monitoring', 'management'].includes(tag))
+  return stored(
+    known !== undefined,
+    ignored.map((tag) => ({ kind: 'user', name, reason: `the tag '${tag}' has no equivalent` })),
+  )
+}
+
+export async function deleteUser(call: Call, name: string): Promise<Reply> {
+  await call.client.admin.removeUser(name)
+  return NO_CONTENT
+}
+
+/** Throws MeshError NotFound if there is no such user. */
+export async function userNamed({ client }: Call, name: string): Promise<UserInfo> {
+  const found = (await client.admin.users()).find(({ user }) => user === name)
+  if (found === undefined) throw missing()
+  return found
+}
+
+export function userRow(user: {
+  readonly user: string
+  readonly hasPassword: boolean
+  readonly rights?: UserRights
+}): object {
+  const { admin, observe, manage } = user.rights ?? {}
+  // Every user may use the API, which RabbitMQ's tag `management` stands for.
+  const tag = admin ? 'administrator' : observe || manage ? 'monitoring' : 'management'
+  return { name: user.user, password_hash: user.hasPassword ? HIDDEN_HASH : '', tags: [tag], limits: {} }
+}

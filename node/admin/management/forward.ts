@@ -1,0 +1,55 @@
+/**
+ * Passes a request on to the routes that need a session of their caller: all changes, and the lists of exchanges,
+ * bindings, policies and users. They are part of the AMQP adapter, since they use its conversions.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { MeshError } from '../../../wire/errors.ts'
+import { commonHeaders } from '../answers.ts'
+import { readBody } from '../request-body.ts'
+import { ApiError, badRequest } from './errors.ts'
+import { RowList, sendList, sendValue } from './response.ts'
+import type { SessionReply } from './source.ts'
+
+/** The size limit of a body, bytes. */
+const BODY_BYTES_MAX = 64 * 1024
+/** The size limit of the definitions that an admin imports, bytes. The node translates them without a pause. */
+const DEFINITIONS_BYTES_MAX = 1024 * 1024
+/** How deeply the JSON of a body may be nested, since recursive functions convert it. */
+const DEPTH_MAX = 32
+
+/** Reads the JSON object in a request's body. An empty body counts as an empty object. Rejects with ApiError. */
+export async function readJson(request: IncomingMessage, isImport: boolean): Promise<Record<string, unknown>> {
+  const bytes = await readBody(request, isImport ? DEFINITIONS_BYTES_MAX : BODY_BYTES_MAX).catch((error: unknown) => {
+    if (!(error instanceof MeshError)) throw error
+    const advice = isImport ? "; use 'meshmq definitions import'" : ''
+    if (error.code !== 'PayloadTooLarge') throw badRequest(error.message)
+    throw new ApiError(413, { error: 'payload_too_large', reason: error.message + advice })
+  })
+  let value: unknown
+  try {
+    value = bytes.length === 0 ? {} : JSON.parse(bytes.toString())
+  } catch {
+    throw badRequest('the body is not JSON')
+  }
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw badRequest('the body is not a JSON object')
+  if (isDeeper(value, DEPTH_MAX)) throw badRequest(`the body is nested more than ${DEPTH_MAX} deep`)
+  return value as Record<string, unknown>
+}
+
+function isDeeper(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return depth === 0 || Object.values(value).some((each) => isDeeper(each, depth - 1))
+}
+
+/** Sends a route's reply. `select` picks the fields that the request asks for. */
+export async function sendReply(
+  response: ServerResponse,
+  { status, body, rows, headers = {} }: SessionReply,
+  select: (row: object) => object,
+): Promise<void> {
+  if (status >= 400) throw new ApiError(status, body as { readonly reason: string })
+  if (rows !== undefined) return await sendList(response, new RowList(rows), select)
+  if (body !== undefined) return sendValue(response, status, select(body))
+  response.writeHead(status, { ...commonHeaders, ...headers, ...(status !== 204 && { 'Content-Length': 0 }) }).end()
+}

@@ -1,0 +1,203 @@
+/** The routes of the management API that deployment tools use, on one node with users. */
+import amqp from 'amqplib'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { callApi, namesOf, WITH_AMQP } from './api-client.ts'
+
+const ROOT = 'root:root secret'
+const ALL = { configure: '.*', write: '.*', read: '.*' }
+
+let mesh: TestMesh
+const audit: object[] = []
+const ignore = () => {}
+const logger = { debug: ignore, info: ignore, error: ignore, warn: (_: string, fields = {}) => void audit.push(fields) }
+
+function api(method: string, path: string, body?: unknown, auth = ROOT) {
+  return callApi(mesh.url('n1'), path, { method, body, auth })
+}
+const status = async (...request: Parameters<typeof api>) => (await api(...request)).status
+const get = async (path: string, auth?: string) => (await api('GET', path, undefined, auth)).body
+
+async function channelIn(vhost: string, auth = ROOT) {
+  const connection = await amqp.connect(`amqp://${encodeURI(auth)}@127.0.0.1:${mesh.node('n1').amqpPort}/${vhost}`)
+  // The node closes the connection if its virtual host is deleted.
+  connection.on('error', ignore)
+  closeAfterTest({ close: () => connection.close().catch(ignore) })
+  return await connection.createConfirmChannel()
+}
+
+beforeAll(async () => {
+  mesh = await TestMesh.start({ ...WITH_AMQP, logger }, 1)
+  const first = (body: object) => api('PUT', 'users/root', body, 'guest:guest')
+  expect((await first({ password: 'root secret', tags: '' })).body.reason).toContain('must be an administrator')
+  expect((await first({ password: 'root secret', tags: 'administrator' })).status).toBe(201)
+  await api('PUT', 'permissions/%2F/root', ALL)
+  await api('PUT', 'users/app', { password: 'app secret', tags: 'management' })
+})
+
+afterAll(() => mesh.close())
+
+describe('a deployment tool', () => {
+  it('creates a topology with a policy that AMQP clients then use, and deletes it', async () => {
+    const requests = [
+      ['vhosts/shop'],
+      ['exchanges/shop/left%20over', { type: 'headers' }],
+      ['queues/shop/kept', { durable: true, arguments: { 'x-max-length': 5 } }],
+      [
+        'policies/shop/keep',
+        { pattern: '^orders\\.', definition: { 'dead-letter-exchange': 'left over', expires: 1e6 } },
+      ],
+    ] as const
+    for (const expected of [201, 204])
+      for (const [path, body] of requests) expect(await status('PUT', path, body)).toBe(expected)
+    const { headers } = await api('POST', 'bindings/shop/e/left%20over/q/kept', {
+      routing_key: '#',
+      arguments: { a: 1 },
+    })
+
+    const channel = await channelIn('shop')
+    await channel.assertQueue('kept', { maxLength: 5 })
+    await channel.assertQueue('orders.eu')
+    channel.sendToQueue('orders.eu', Buffer.from('7'), { headers: { a: 1 } })
+    await channel.waitForConfirms()
+    channel.reject((await channel.get('orders.eu')) as amqp.GetMessage, false)
+    expect(await channel.checkQueue('kept')).toMatchObject({ messageCount: 1 })
+    const row = await get('queues/shop/orders.eu')
+    expect([row.policy, row.effective_policy_definition.expires, row.arguments]).toEqual([
+      'keep',
+      1e6,
+      { 'x-queue-type': 'classic' },
+    ])
+    expect(await get('queues/shop/kept/bindings')).toMatchObject([
+      { source: '', routing_key: 'kept' },
+      { source: 'left over', routing_key: '#', arguments: { a: 1 } },
+    ])
+    expect(namesOf(await api('GET', 'exchanges/shop')).filter((name) => !name.startsWith('amq.'))).toEqual([
+      '',
+      'left over',
+    ])
+
+    expect(await status('DELETE', 'queues/shop/kept?if-empty=true')).toBe(400)
+    expect(await status('DELETE', 'queues/shop/kept/contents')).toBe(204)
+    const paths = [`bindings/shop/e/left%20over/q/${headers.location}`, 'queues/shop/kept?if-empty=true']
+    for (const path of [...paths, 'exchanges/shop/left%20over', 'policies/shop/keep']) {
+      expect([await status('DELETE', path), await status('DELETE', path)], path).toEqual([204, 404])
+    }
+    expect([await status('DELETE', 'vhosts/shop'), await status('GET', 'vhosts/shop')]).toEqual([204, 404])
+  })
+
+  it('exports a virtual host, and imports it into another one', async () => {
+    for (const vhost of ['from', 'to']) await api('PUT', `vhosts/${vhost}`)
+    const common = { durable: true, auto_delete: false }
+    const policy = { name: 'p', pattern: '^x', 'apply-to': 'all', priority: 1 }
+    const { name: _, ...value } = { ...policy, definition: { 'max-length': 3 } }
+    const file = {
+      exchanges: [
+        { name: 'x', type: 'x-consistent-hash', ...common, internal: false, arguments: { 'hash-header': 'h' } },
+      ],
+      queues: [
+        { name: 'a b', ...common, arguments: { 'x-queue-type': 'quorum', 'x-dead-letter-exchange': '' } },
+        { name: 'log', ...common, arguments: { 'x-queue-type': 'stream', 'x-max-age': '1D' } },
+      ],
+      bindings: [{ source: 'x', destination: 'log', destination_type: 'queue', routing_key: '2', arguments: {} }],
+      policies: [{ ...policy, definition: { 'alternate-exchange': 'amq.fanout' } }],
+      parameters: [{ component: 'operator_policy', name: 'cap', value }],
+    }
+    expect(await status('POST', 'definitions/from', file)).toBe(204)
+    expect(await status('POST', 'definitions/to', await get('definitions/from'))).toBe(204)
+    expect(await get('definitions/to')).toMatchObject(file)
+    const { policy: name, arguments: table } = await get('exchanges/to/x')
+    expect([name, table]).toEqual(['p', { 'hash-header': 'h' }])
+    const shovel = { parameters: [{ component: 'shovel', name: 's', value: {} }] }
+    expect((await api('POST', 'definitions/to', shovel)).body).toMatchObject({ omissions: [{ name: 's' }] })
+  })
+
+  it.each([
+    ['queues/%2F/q', '{', 400, 'not JSON'],
+    ['queues/%2F/q', { durable: 'yes' }, 400, 'durable: expected boolean'],
+    ['queues/%2F/q', { arguments: { 'x-max-length': -1 } }, 400, "invalid arg 'x-max-length'"],
+    ['queues/%2F/q', { padding: 'x'.repeat(70_000) }, 413, 'larger than'],
+    ['queues/%2F/q', `{"a":${'['.repeat(9000)}${']'.repeat(9000)}}`, 400, 'nested'],
+    ['queues/nope/q', {}, 404, 'Not Found'],
+    ['exchanges/%2F/amq.direct', { type: 'fanout' }, 400, "inequivalent arg 'type'"],
+    ['policies/%2F/p', { pattern: '(', definition: { expires: 1 } }, 400, 'a group is not closed'],
+    ['policies/%2F/p', { pattern: '', definition: { size: 1 } }, 400, "'size' is not a supported policy setting"],
+    ['users/u', { password_hash: 'abc' }, 400, 'not a salted sha256 hash'],
+    ['vhosts/amq', {}, 400, 'reserved'],
+  ])('is told why PUT %s is refused, case %#', async (path, body, status, reason) => {
+    expect(await api('PUT', path, body)).toMatchObject({ status, body: { reason: expect.stringContaining(reason) } })
+  })
+
+  it('cannot make the node evaluate regular expressions for long', async () => {
+    const queues = Array.from({ length: 100 }, (_, i) => ({ name: `${i}`.padEnd(250, 'a'), vhost: '/' }))
+    const permissions = [{ user: 'app', vhost: '/', ...ALL, read: '(a*){200}b' }]
+    const { status, body } = await api('POST', 'definitions', { queues, permissions })
+    expect([status, body.reason]).toEqual([400, expect.stringContaining('take too long')])
+  })
+})
+
+describe('a caller', () => {
+  const APP = 'app:app secret'
+
+  it('has its own permissions, sees only its own objects, and is named in the audit log', async () => {
+    for (const vhost of ['mine', 'theirs']) await api('PUT', `vhosts/${vhost}`)
+    await api('PUT', 'permissions/mine/app', ALL)
+    await api('PUT', 'queues/theirs/q', {})
+    expect(await status('PUT', 'queues/mine/q', {}, APP)).toBe(201)
+    const refused = [
+      ['PUT', 'queues/theirs/new', {}],
+      ['DELETE', 'queues/theirs/q'],
+      ['DELETE', 'queues/theirs/absent'],
+      ['DELETE', 'queues/theirs/q/contents'],
+      ['GET', 'queues/theirs/q/bindings'],
+      ['PUT', 'exchanges/theirs/x', {}],
+      ['GET', 'exchanges/theirs/amq.direct'],
+      ['POST', 'bindings/theirs/e/amq.direct/q/q', {}],
+      ['PUT', 'policies/mine/p', { pattern: '', definition: { expires: 1 } }],
+      ['GET', 'policies'],
+      ['PUT', 'vhosts/new'],
+      ['DELETE', 'vhosts/mine'],
+      ['PUT', 'users/app', { tags: 'administrator' }],
+      ['DELETE', 'users/root'],
+      ['GET', 'users'],
+      ['PUT', 'permissions/theirs/app', ALL],
+      ['GET', 'definitions/mine'],
+      ['POST', 'definitions/mine', {}],
+    ] as const
+    for (const [method, path, body] of refused) expect(await status(method, path, body, APP), path).toBe(401)
+    for (const path of ['exchanges', 'bindings']) {
+      expect(new Set((await get(path, APP)).map(({ vhost }: { vhost: string }) => vhost))).toEqual(new Set(['mine']))
+    }
+    expect(await status('DELETE', 'queues/mine/q/contents', undefined, APP)).toBe(204)
+    expect(audit).toContainEqual(expect.objectContaining({ by: 'app', action: 'purgeQueue', subject: 'mine.q' }))
+    expect(audit).toContainEqual(expect.objectContaining({ by: 'app', action: 'setPolicy', result: 'Forbidden' }))
+  })
+
+  it('gets no other virtual host from its permissions in /, and keeps those that it has', async () => {
+    await api('PUT', 'users/wide', { password: 'wide secret', tags: '' })
+    for (const vhost of ['a', 'b', 'c']) await api('PUT', `vhosts/${vhost}`)
+    const hosts = async () => (await get('users/wide/permissions')).map(({ vhost }: { vhost: string }) => vhost)
+    await Promise.all(['a', 'b', '%2F'].map((vhost) => api('PUT', `permissions/${vhost}/wide`, ALL)))
+    await api('PUT', 'vhosts/later')
+    expect(await hosts()).toEqual(['/', 'a', 'b'])
+    await expect(channelIn('later', 'wide:wide secret')).rejects.toThrow()
+    expect(await get('permissions/%2F/wide')).toEqual({ user: 'wide', vhost: '/', ...ALL })
+    const part = { configure: '^a\\..*', write: '^a\\..*', read: '^a\\..*' }
+    expect((await api('PUT', 'permissions/c/wide', part)).body.reason).toContain('either all of another virtual host')
+    await api('DELETE', 'permissions/a/wide')
+    expect(await hosts()).toEqual(['/', 'b'])
+    await api('DELETE', 'permissions/%2F/wide')
+    await api('PUT', 'permissions/c/wide', part)
+    expect(await hosts()).toEqual(['b', 'c'])
+    const shown = new RegExp((await get('permissions/c/wide')).read)
+    expect(['a.x', 'a.x.y', 'ab', 'b.a.x'].filter((name) => shown.test(name))).toEqual(['a.x', 'a.x.y'])
+    await api('DELETE', 'vhosts/b')
+    expect(await status('PUT', 'queues/%2F/b.q', {}, 'wide:wide secret')).toBe(401)
+  })
+
+  it('keeps its password when a tool sends its row back', async () => {
+    expect(await status('PUT', 'users/app', { ...(await get('users/app')), tags: ['monitoring'] })).toBe(204)
+    expect(await get('whoami', APP)).toEqual({ name: 'app', tags: ['monitoring'] })
+  })
+})
