@@ -14,15 +14,30 @@ export interface Rabbitmq {
   close(): Promise<void>
 }
 
-/** `ports` are three: for clients, for Erlang's distribution, and for its port mapper. */
+/**
+ * `ports` are for clients, for Erlang's distribution, and for its port mapper. A fourth one turns on the management
+ * plugin, and is its port.
+ */
 export async function startRabbitmq(ports: readonly number[], virtualHosts: readonly string[]): Promise<Rabbitmq> {
-  const [port, distributionPort, mapperPort] = ports
+  const [port, distributionPort, mapperPort, managementPort] = ports
   const program = findProgram()
   const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-rabbitmq-'))
   const file = (name: string) => path.join(folder, name)
-  writeFileSync(file('plugins'), '[rabbitmq_consistent_hash_exchange].\n')
+  const plugins = ['rabbitmq_consistent_hash_exchange']
+  const settings = [`load_definitions = ${file('definitions.json')}`, 'log.file.level = critical']
+  if (managementPort !== undefined) {
+    plugins.push('rabbitmq_management')
+    settings.push(
+      `management.tcp.port = ${managementPort}`,
+      'management.tcp.ip = 127.0.0.1',
+      'collect_statistics_interval = 200',
+    )
+  }
+  writeFileSync(file('plugins'), `[${plugins.join(',')}].\n`)
   writeFileSync(file('definitions.json'), JSON.stringify(definitionsOf(virtualHosts)))
-  writeFileSync(file('rabbitmq.conf'), `load_definitions = ${file('definitions.json')}\nlog.file.level = critical\n`)
+  writeFileSync(file('rabbitmq.conf'), `${settings.join('\n')}\n`)
+  // By default, quorum queues update their statistics only every five seconds.
+  const quorumStatistics = managementPort === undefined ? '' : ' -rabbit quorum_tick_interval 200'
   const environment = {
     // Erlang's own programs may be beside RabbitMQ's.
     PATH: [path.dirname(program), process.env.PATH].join(path.delimiter),
@@ -36,7 +51,7 @@ export async function startRabbitmq(ports: readonly number[], virtualHosts: read
     RABBITMQ_NODE_PORT: `${port}`,
     RABBITMQ_DIST_PORT: `${distributionPort}`,
     // With one scheduler, every queue gets CPU time during a client's round trip, however busy the machine is.
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-noinput +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none',
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `-noinput +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none${quorumStatistics}`,
     RABBITMQ_MNESIA_BASE: file('data'),
     RABBITMQ_LOG_BASE: file('log'),
     RABBITMQ_CONFIG_FILE: file('rabbitmq.conf'),
@@ -70,7 +85,7 @@ function findProgram(): string {
 
 function definitionsOf(virtualHosts: readonly string[]): object {
   return {
-    users: [{ name: 'guest', password: 'guest', tags: [] }],
+    users: [{ name: 'guest', password: 'guest', tags: ['administrator'] }],
     vhosts: virtualHosts.map((name) => ({ name })),
     permissions: virtualHosts.map((vhost) => ({ user: 'guest', vhost, configure: '.*', write: '.*', read: '.*' })),
   }
