@@ -161,13 +161,13 @@ export class Topology {
 const DIFFERS = 'it exists already with other settings, and keeps them'
 
 /** Converts a stream's AMQP arguments to the `retention` field of meshmq's definitions. */
-export function definedRetention(table: Table): Stream['retention'] {
+function definedRetention(table: Table): Stream['retention'] {
   const limits = retentionOf(table)
   return Object.keys(limits).length === 0 ? 'forever' : limits
 }
 
 /** The settings that a declaration over AMQP gives the queue. Throws AmqpError. */
-export function settingsOf(host: Host, queue: Omit<FileQueue, 'vhost'>): QueueSettings {
+function settingsOf(host: Host, queue: Omit<FileQueue, 'vhost'>): QueueSettings {
   const { name, durable, auto_delete: autoDelete } = queue
   const method = { queue: name, durable, autoDelete, exclusive: false, passive: false, noWait: false }
   const { exclusive: _, ...settings } = readDeclaration(host.namespace, name, { ...method, arguments: queue.arguments })
