@@ -201,6 +201,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The cluster {{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}.'
+      - alert: MeshmqUserNearQuota
+        expr: max by (job, user, quota) (meshmq_user_quota_used / (meshmq_user_quota > 0)) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The user {{ $labels.user }} uses {{ $value | humanizePercentage }} of its quota {{ $labels.quota }}.'
       - alert: MeshmqStoreNearLimit
         expr: max by (job, stream) (meshmq_stream_limit_usage_ratio{stream!="meshmq.keys"}) >= 0.8
         for: 1m

@@ -83,9 +83,9 @@ export interface Definitions {
     readonly partitions?: number
     /** The size up to which a segment file grows. */
     readonly segmentBytes?: number
-    /** The maximum number of keys in the stream. Present only for a store, or a stream with the option `keys`. */
+    /** The maximum number of keys in the stream. Present only for a stream with the option `keys`, or a store that reserves them. */
     readonly maxKeys?: number
-    /** The size limit of the stream. Present only with the retention `'latest'`. */
+    /** The size limit of the stream. Present only with the retention `'latest'`, if the stream reserves that size. */
     readonly maxBytes?: number
     /** The topic patterns that the stream is bound to. */
     readonly bindings?: readonly string[]

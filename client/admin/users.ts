@@ -17,7 +17,7 @@ import {
   plainPermissions,
   type UserRights,
 } from '../../wire/model/permissions.ts'
-import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import { LATER_QUOTAS, LATER_QUOTAS_VERSION, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
@@ -101,6 +101,15 @@ export async function untilLimitsApply(
   }
   if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
   if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
+  const later = LATER_QUOTAS.find((quota) => quotas[quota] !== undefined)
+  if (later !== undefined) {
+    await session.machineVersion.until(
+      LATER_QUOTAS_VERSION,
+      `quotas such as '${later}'`,
+      settings.publishTimeoutMs,
+      signal,
+    )
+  }
   await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
 }
 

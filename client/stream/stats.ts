@@ -1,4 +1,5 @@
 /** The statistics of a stream. */
+import type { DefinedStream } from '../../wire/frames/session.ts'
 import type { PolicyStats } from '../../wire/model/policies/policy.ts'
 import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 
@@ -46,8 +47,8 @@ export interface StreamStats {
   readonly partitions: readonly PartitionStats[]
 }
 
-export function retentionOf({ retention, maxBytes }: Pick<StreamInfo, 'retention' | 'maxBytes'>): Retention {
-  if (maxBytes !== undefined) return 'latest'
+export function retentionOf({ retention, maxBytes }: Pick<DefinedStream, 'retention' | 'maxBytes'>): Retention {
+  if (maxBytes !== undefined || retention === 'latest') return 'latest'
   return Object.keys(retention).length === 0 ? 'forever' : retention
 }
 

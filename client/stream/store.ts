@@ -24,13 +24,13 @@ const BACKOFF_MS_MAX = 250
 /** The settings for `store.declare`. Each store reserves its limits out of those of the cluster. */
 export interface StoreOptions {
   /**
-   * The maximum number of keys. All stores and streams share the cluster's limit `storeKeys`. Default: the store's present value,
-   * or 100,000.
+   * The maximum number of keys, which the store reserves from the cluster's limit `storeKeys`. Default: the store's
+   * present value. A new store gets 100,000, and reserves none.
    */
   readonly maxKeys?: number | undefined
   /**
-   * The maximum number of bytes of keys and values. All stores share the cluster's limit `storeBytes`. Default: the store's present
-   * value, or 64 MiB.
+   * The maximum number of bytes of keys and values, which the store reserves from the cluster's limit `storeBytes`.
+   * Default: the store's present value. A new store gets 64 MiB, and reserves none.
    */
   readonly maxBytes?: number | undefined
 }

@@ -1,6 +1,6 @@
 /** One user: permissions, credentials and quotas, and the administrator's actions. */
 import type { UserChanges, UserInfo } from '../../client/browser.ts'
-import { count } from '../format.ts'
+import { bytes, count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
@@ -138,7 +138,11 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
         {set.map((quota) => (
           <div key={quota}>
             <dt>{quotaLabels[quota]}</dt>
-            <dd>{`${count(usage?.[quota] ?? 0)} of ${count(quotas[quota]!)}`}</dd>
+            <dd>
+              {[usage?.[quota] ?? 0, quotas[quota]!]
+                .map((each) => (quota.endsWith('Bytes') ? bytes(each) : count(each)))
+                .join(' of ')}
+            </dd>
           </div>
         ))}
       </dl>

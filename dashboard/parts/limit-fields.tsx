@@ -10,6 +10,16 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   keys: 'Keys of streams and stores',
   storeBytes: 'Bytes of stores',
   partitions: 'Partitions',
+  diskBytes: 'Bytes on disk',
+  streamBindings: 'Bindings of streams',
+  compactedKeys: 'Keys in compacted topics',
+  compactedBytes: 'Bytes in compacted topics',
+  redisKeys: 'Redis keys',
+  redisBytes: 'Bytes of Redis values',
+  redisGroups: 'Redis groups',
+  redisPendingEntries: 'Pending entries of Redis groups',
+  committedOffsets: 'Committed offsets',
+  producers: 'Kafka producers',
 }
 export const QUOTAS = Object.keys(quotaLabels) as readonly (keyof UserQuotas)[]
 

@@ -9,6 +9,7 @@
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
+import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import { LoopStall } from './loop-stall.ts'
@@ -119,6 +120,7 @@ export class NodeMetrics {
       if (state.schedules !== undefined) addSchedules(scrape, state.schedules)
       if (state.results !== undefined) addResults(scrape, state.results)
       if (state.limits !== undefined) addLimits(scrape, state.limits)
+      if (state.quotas !== undefined) addQuotas(scrape, state.quotas)
       await addQueues(scrape, state, queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
     }
@@ -185,6 +187,13 @@ function addLimits(registry: Registry, limits: readonly LimitUsage[]): void {
   const samples = (field: 'limit' | 'used') => limits.map((each): Sample => [{ limit: each.name }, each[field]])
   addGauges(registry, 'meshmq_limit', 'Limits of the cluster that operators can set', samples('limit'))
   addGauges(registry, 'meshmq_limit_used', 'Present use of each limit, in the unit of the limit', samples('used'))
+}
+
+function addQuotas(registry: Registry, quotas: readonly QuotaInUse[]): void {
+  const samples = (field: 'limit' | 'used') =>
+    quotas.map((each): Sample => [{ user: each.user, quota: each.quota }, each[field]])
+  addGauges(registry, 'meshmq_user_quota', 'Quotas that are set for users', samples('limit'))
+  addGauges(registry, 'meshmq_user_quota_used', 'Present use of each quota that is set', samples('used'))
 }
 
 function addSchedules(registry: Registry, { count, problems }: { count: number; problems: readonly string[] }): void {

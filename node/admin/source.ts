@@ -6,6 +6,7 @@
 
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
+import type { QuotaInUse } from '../../wire/model/quotas.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
@@ -316,6 +317,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly streams?: StreamsMetrics
   readonly results?: ResultMetrics
   readonly limits?: readonly LimitUsage[]
+  readonly quotas?: readonly QuotaInUse[]
 }
 
 export interface MetricsSnapshot {

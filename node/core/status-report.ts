@@ -404,5 +404,6 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
     totals: machine.totals,
     results,
     limits: machine.limits(),
+    quotas: machine.users.quotas(),
   }
 }

@@ -18,6 +18,7 @@ import { ApplyContext } from './state/apply-context.ts'
 import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { addStreamGroup, keepKeys, Queue, Session, type State } from './state/state.ts'
+import { recountStream, uncountStream } from './state/usage/streams.ts'
 
 /** The commands that create or change definitions. */
 const COMMANDS: readonly unknown[] = [
@@ -119,7 +120,9 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
 
 /** Declares each stream in the copy. The session `anybody` has no user, so neither permissions nor quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
-  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind } of [...state.streams.values()]) {
+  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, usage } of [
+    ...state.streams.values(),
+  ]) {
     const context = new ApplyContext(copy, ++copy.appliedIndex)
     context.frame = 0
     declareStream(context, anybody, {
@@ -129,10 +132,14 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
       bind: [...bindings],
       compacted: kind === 'compacted',
     })
-    const stream = Object.assign(copy.streams.get(name)!, { creator })
+    const stream = copy.streams.get(name)!
+    uncountStream(copy, stream)
+    Object.assign(stream, { creator })
+    Object.assign(stream.usage, { reservesKeys: usage.reservesKeys, reservesBytes: usage.reservesBytes })
     // A stream that has had messages cannot start to track keys. Use up one offset, so that the copy rejects that too.
     if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()
     if (maxKeys > 0) keepKeys(stream, maxKeys, maxBytes)
+    recountStream(copy, stream)
     copy.users.queues.add(creator, 1)
     yield
   }

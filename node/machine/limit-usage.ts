@@ -8,14 +8,14 @@ import {
 } from '../../wire/model/cluster-limits.ts'
 import { clusterLimit } from './base/cluster-limits.ts'
 import { protocolLimits, protocolUsage } from './protocols.ts'
-import type { State, Stream } from './state/state.ts'
+import type { State } from './state/state.ts'
 
 const counters: Readonly<Record<LimitName, (state: State) => number>> = {
   queues: ({ queues }) => queues.size,
   partitions: ({ streamTotals }) => streamTotals.partitions,
   streamBindings: ({ streamBindings }) => streamBindings.size,
-  storeKeys: (state) => sumOfStreams(state, ({ maxKeys }) => maxKeys),
-  storeBytes: (state) => sumOfStreams(state, ({ maxBytes }) => maxBytes),
+  storeKeys: ({ usage }) => usage.cluster.keys,
+  storeBytes: ({ usage }) => usage.cluster.storeBytes,
   compactedKeys: ({ streamTotals }) => streamTotals.compactedValues,
   compactedBytes: ({ streamTotals }) => streamTotals.compactedValueBytes,
   dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids,
@@ -39,10 +39,4 @@ export function limitUsageOf(state: State): LimitUsage[] {
       memoryBytes: limit * memoryEach,
     }
   })
-}
-
-function sumOfStreams({ streams }: State, amountOf: (stream: Stream) => number): number {
-  let sum = 0
-  for (const stream of streams.values()) sum += amountOf(stream)
-  return sum
 }

@@ -91,9 +91,16 @@ export function protocolLimits(state: State): Record<'redisKeys' | 'redisBytes',
 
 export function createState(): State {
   const redis = new RedisGroupTotals()
+  const kafka = new KafkaState()
   return new State({
-    kafka: new KafkaState(),
+    kafka,
     redis,
+    usage: {
+      redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
+      redisPendingEntries: (user) => redis.byCreator.get(user)?.pending ?? 0,
+      committedOffsets: (user) => kafka.consumerGroups.offsetsByUser.of(user),
+      producers: (user) => kafka.producers.rowsByUser.of(user),
+    },
     afterCreation: markSharedName,
     beforeDeletion(state, stream) {
       forgetOffsetsOf(state, stream)

@@ -113,6 +113,8 @@ it('meshmq user deny excepts a queue from a wider pattern, and warns when it cha
   expect((await mesh('user', 'ls')).stdout).toMatch(/queues=# manage denied:queues=pay\.# +queues=1\/2\n/)
   await mesh('user', 'quota', 'wide', '--max-keys', '5', '--max-store-bytes', '1KiB', '--max-partitions', '0')
   expect((await mesh('user', 'ls')).stdout).toContain('queues=1/2 keys=0/5 storeBytes=0/1024 partitions=0/0\n')
+  await mesh('user', 'quota', 'wide', '--max-disk-bytes', '1MiB', '--max-redis-pending-entries', '7')
+  expect((await mesh('user', 'ls')).stdout).toContain('diskBytes=0/1048576 redisPendingEntries=0/7\n')
   await mesh('user', 'allow', 'wide', '--queues', 'pay.#')
   await program.queue('pay.roll').declare()
   await program.close()

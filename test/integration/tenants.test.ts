@@ -269,7 +269,7 @@ it('What streams and stores reserve counts towards the quotas of their creator, 
   const wes = await tenant('wes', { quotas, rights: { manage: true } })
   const exceeds = (most: number) => `the user 'wes' would exceed its quota of ${most} for`
   const retention = 'forever'
-  await expect(wes.store('wes.a').declare()).rejects.toThrow(`${exceeds(10)} keys`)
+  await expect(wes.store('wes.a').declare({ maxKeys: 100_000 })).rejects.toThrow(`${exceeds(10)} keys`)
   await wes.store('wes.a').declare({ maxKeys: 6, maxBytes: 600 })
   await expect(wes.store('wes.b').declare({ maxKeys: 4, maxBytes: 401 })).rejects.toThrow(`${exceeds(1_000)} bytes`)
   await expect(wes.stream('wes.b').declare({ retention, keys: true, maxKeys: 5 })).rejects.toThrow(exceeds(10))
@@ -290,4 +290,26 @@ it('What streams and stores reserve counts towards the quotas of their creator, 
   await wes.stream('wes.b').delete()
   const { usage } = (await root.admin.users()).find(({ user }) => user === 'wes')!
   expect(usage).toMatchObject({ keys: 6, storeBytes: 600, partitions: 1 })
+})
+
+it('a user at its quota of bytes on disk is refused, shows in the metrics, and goes on after consuming', async () => {
+  const client = await tenant('hoarder', { quotas: { diskBytes: 2500 } })
+  const queue = client.queue('hoarder.jobs')
+  await queue.declare()
+  const send = () => queue.send(new Uint8Array(1000))
+  await send()
+  await send()
+  const refusal = "the user 'hoarder' would exceed its quota of 2500 for bytes on disk"
+  await expect(send()).rejects.toMatchObject({ code: 'LimitExceeded', message: expect.stringContaining(refusal) })
+  await root.queue('hoarder.jobs').send(new Uint8Array(1000))
+
+  const { usage } = (await root.admin.users()).find(({ user }) => user === 'hoarder')!
+  const headers = { authorization: `Bearer ${tokenOf('root')}` }
+  const metrics = await (await fetch(`${mesh.url('n1').replace('ws', 'http')}/metrics`, { headers })).text()
+  expect(metrics).toContain('meshmq_user_quota{user="hoarder",quota="diskBytes"} 2500')
+  expect(metrics).toContain(`meshmq_user_quota_used{user="hoarder",quota="diskBytes"} ${usage!.diskBytes}`)
+
+  const [message] = await queue.receive()
+  await message!.ack()
+  await send()
 })

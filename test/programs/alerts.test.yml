@@ -288,7 +288,16 @@ tests:
       - { series: 'meshmq_limit_used{job="orders",instance="n1",limit="redisKeys"}', values: '80x40' }
       - { series: 'meshmq_limit{job="orders",instance="n1",limit="queues"}', values: '100x40' }
       - { series: 'meshmq_limit_used{job="orders",instance="n1",limit="queues"}', values: '79x40' }
+      - { series: 'meshmq_user_quota{job="orders",instance="n1",user="shop",quota="diskBytes"}', values: '100x40' }
+      - { series: 'meshmq_user_quota_used{job="orders",instance="n1",user="shop",quota="diskBytes"}', values: '80x40' }
+      - { series: 'meshmq_user_quota{job="orders",instance="n1",user="shop",quota="queues"}', values: '0x40' }
+      - { series: 'meshmq_user_quota_used{job="orders",instance="n1",user="shop",quota="queues"}', values: '1x40' }
     alert_rule_test:
+      - alertname: MeshmqUserNearQuota
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, user: shop, quota: diskBytes }
+            exp_annotations: { summary: 'The user shop uses 80% of its quota diskBytes.' }
       - alertname: MeshmqNearLimit
         eval_time: 5m
         exp_alerts:

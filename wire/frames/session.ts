@@ -437,13 +437,14 @@ export interface DefinedQueue {
 /** A stream's settings and bindings, as exported definitions list them. */
 export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
   readonly stream: string
-  readonly retention: RetentionLimits
+  /** 'latest' for a store that has not reserved its bytes. Any other store is known by its `maxBytes`. */
+  readonly retention: RetentionLimits | 'latest'
   readonly partitions: number
   /** The size of the stream's segment files. Absent if it is the default. */
   readonly segmentBytes?: number
-  /** The most keys that the stream may track. Absent if it tracks no keys. */
+  /** The most keys that the stream may track. Absent if it tracks no keys, or has not reserved them. */
   readonly maxKeys?: number
-  /** The limit on the size of all values. Present only for a store, which is a stream with the retention 'latest'. */
+  /** The limit on the size of all values. Present only for a store that has reserved its bytes. */
   readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
   readonly compacted?: boolean

@@ -10,17 +10,47 @@ export const quotaNouns = {
   connections: 'connections',
   /** Schedules that the user owns. */
   schedules: 'schedules',
-  /** The sum of `maxKeys` of the streams and stores that the user has created. */
+  /** The keys of the streams and stores that the user has created: those reserved with `maxKeys`, or else those in use. */
   keys: 'keys (maxKeys) of streams and stores',
-  /** The sum of `maxBytes` of the stores that the user has created. */
+  /** The bytes of the stores that the user has created: those reserved with `maxBytes`, or else those in use. */
   storeBytes: 'bytes (maxBytes) of stores',
   /** Partitions of the streams that the user has created. A store has one. */
   partitions: 'partitions',
+  /** The size of the user's messages and values, for each queue, stream and store that holds them. */
+  diskBytes: 'bytes on disk',
+  /** Bindings of the streams that the user has created. */
+  streamBindings: 'bindings of streams',
+  /** Keys of compacted Kafka topics whose value the user has written. */
+  compactedKeys: 'keys in compacted topics',
+  /** The size of the values that the user has written to compacted Kafka topics. */
+  compactedBytes: 'bytes in compacted topics',
+  /** Redis's strings and hashes that the user has written last. */
+  redisKeys: 'Redis keys',
+  /** The size of Redis's strings and hashes that the user has written last. */
+  redisBytes: 'bytes of Redis values',
+  /** Redis groups that the user has created. */
+  redisGroups: 'Redis groups',
+  /** Pending entries of the Redis groups that the user has created. */
+  redisPendingEntries: 'pending entries of Redis groups',
+  /** Committed offsets of the Kafka consumer groups that the user has created. */
+  committedOffsets: 'committed offsets',
+  /** The user's Kafka producers, plus the partitions that each has written to. */
+  producers: 'Kafka producers and their partitions',
 } as const
 
 /** The name of a quota. */
 export type Quota = keyof typeof quotaNouns
 export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
+/** The quotas of machine version 5. */
+export const FIRST_QUOTAS = QUOTAS.slice(0, QUOTAS.indexOf('diskBytes'))
+/** The quotas that came with the machine version `LATER_QUOTAS_VERSION`. */
+export const LATER_QUOTAS = QUOTAS.slice(FIRST_QUOTAS.length)
+export const LATER_QUOTAS_VERSION = 6
+
+/** Whether the quota is a number of bytes. */
+export function isSizeQuota(quota: Quota): boolean {
+  return quota.endsWith('Bytes')
+}
 
 /** The limits of a user. A quota that is absent does not apply. */
 export type UserQuotas = { readonly [Q in Quota]?: number }
@@ -29,9 +59,17 @@ export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
 /** How much a user currently has of each resource that a quota can limit. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
+/** One quota that is set for a user, and how much of it is in use. */
+export interface QuotaInUse {
+  readonly user: string
+  readonly quota: Quota
+  readonly limit: number
+  readonly used: number
+}
+
 /** Returns why this value is invalid for the quota, or undefined if it is valid. */
-export function quotaProblem(quota: string, value: unknown): string | undefined {
-  if (!Object.hasOwn(quotaNouns, quota)) return `there is no such quota; there are ${QUOTAS.join(', ')}`
+export function quotaProblem(quota: string, value: unknown, known = QUOTAS): string | undefined {
+  if (!known.includes(quota as Quota)) return `there is no such quota; there are ${known.join(', ')}`
   if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return undefined
   return `the quota '${quota}' must be a whole number from 0 on, or null for no limit`
 }

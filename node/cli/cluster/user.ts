@@ -13,7 +13,7 @@ import {
   permissionProblem,
   plainPermissions,
 } from '../../../wire/model/permissions.ts'
-import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
+import { isSizeQuota, QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
@@ -39,6 +39,16 @@ const quotaFlags = {
   keys: ['--max-keys', 'maxKeys'],
   storeBytes: ['--max-store-bytes', 'maxStoreBytes'],
   partitions: ['--max-partitions', 'maxPartitions'],
+  diskBytes: ['--max-disk-bytes', 'maxDiskBytes'],
+  streamBindings: ['--max-stream-bindings', 'maxStreamBindings'],
+  compactedKeys: ['--max-compacted-keys', 'maxCompactedKeys'],
+  compactedBytes: ['--max-compacted-bytes', 'maxCompactedBytes'],
+  redisKeys: ['--max-redis-keys', 'maxRedisKeys'],
+  redisBytes: ['--max-redis-bytes', 'maxRedisBytes'],
+  redisGroups: ['--max-redis-groups', 'maxRedisGroups'],
+  redisPendingEntries: ['--max-redis-pending-entries', 'maxRedisPendingEntries'],
+  committedOffsets: ['--max-committed-offsets', 'maxCommittedOffsets'],
+  producers: ['--max-producers', 'maxProducers'],
 } as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {
@@ -104,9 +114,9 @@ export function addUserCommands(program: Command): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq user can reports read shop.orders'))
   addSessionOptions(can).action(explainPermission)
-  const quota = user.command('quota').description("limit a user's share of queues, connections, stores and more")
+  const quota = user.command('quota').description("limit a user's share of the disk, queues, connections and more")
   quota.argument('<name>', 'name of the user')
-  quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
+  quota.addHelpText('after', example('meshmq user quota billing --max-disk-bytes 10GiB --max-queues none'))
   addSessionOptions(addQuotaOptions(quota)).action(changeQuotas)
   const remove = user
     .command('rm')
@@ -136,7 +146,7 @@ function addPermissionOptions(command: Command): Command {
 
 function addQuotaOptions(command: Command): Command {
   for (const quota of QUOTAS) {
-    const parse = quota === 'storeBytes' ? parseSizeQuota : parseQuota
+    const parse = isSizeQuota(quota) ? parseSizeQuota : parseQuota
     command.option(`${quotaFlags[quota][0]} <n>`, `maximum number of ${quotaNouns[quota]}, or none`, parse)
   }
   return command

@@ -5,12 +5,14 @@
  *
  * The frame names the order key of its dead letter, so each is stored once, however many leaders propose it.
  */
+
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { keepInDefaultQueue } from '../delivery/dead-letters.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { storeInStreams } from '../delivery/streams.ts'
 import type { Backfill } from '../entry/backfill-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { payerOf } from '../state/usage/payers.ts'
 
 /**
  * Appends the copy of a dead letter that a backfill frame carries to its dead-letter stream. If the frame has no copy,
@@ -26,7 +28,10 @@ export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, c
   const streams = [waiting.stream]
   context.effects.push({ type: 'backfillDue', queue: backfill.queue })
   const isRefused =
-    copy === undefined || new KeyWrites(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
-  if (isRefused) keepInDefaultQueue(context, range)
-  else storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
+    copy === undefined ||
+    KeyWrites.forDeadLetter(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
+  if (isRefused) return keepInDefaultQueue(context, range)
+  state.usage.payer = payerOf(state, range.metadata?.charge?.payer)
+  storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
+  state.usage.payer = undefined
 }

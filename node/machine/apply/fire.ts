@@ -4,6 +4,7 @@
  * a run happens once, however many leaders propose it. A frame that cannot take effect now is ignored, and the leader
  * proposes the run again.
  */
+
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { capacityOn, store } from '../delivery/admit.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
@@ -12,15 +13,18 @@ import { type Firing, readFireFrame } from '../entry/fire-frame.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Schedule } from '../state/schedules.ts'
+import { payerOf } from '../state/usage/payers.ts'
 
 export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
-  const { schedules } = context.state
+  const { schedules, usage } = context.state
   const firing = readFireFrame(bytes, view, at)
   const schedule = firing && schedules.withId(firing.id)
   if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
   const { published, isSkipped } = firing
+  usage.payer = payerOf(context.state, schedule.owner)
   const changed =
     published !== undefined || isSkipped ? run(context, schedule, firing, published) : move(schedule, firing)
+  usage.payer = undefined
   if (changed === undefined) return
   schedules.set(changed)
   context.effects.push({ type: 'scheduleChanged' })

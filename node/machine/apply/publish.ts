@@ -48,6 +48,8 @@ import {
   sendOutcome,
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
+import { payerOf, paysForDisk } from '../state/usage/payers.ts'
+import { endWithinQuota } from '../state/usage/planned.ts'
 import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
@@ -65,7 +67,7 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const { rules, machineVersion } = context.state
+  const { rules, machineVersion, usage } = context.state
   const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
   const bits = read?.attributeBits ?? (hasValidHeader(view, at, length) ? publishHeader.attributeBits(view, at) : 0)
   if (bits > attributeBitsIn(machineVersion)) {
@@ -75,6 +77,7 @@ export function applyPublish(
   const frame = read && isKnown(rules, read) ? read : undefined
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
+  usage.payer = payerOf(context.state, session.user)
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
@@ -82,6 +85,7 @@ export function applyPublish(
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
   })
+  usage.payer = undefined
   if (context.refused !== undefined) deadLetterRefused(context)
 }
 
@@ -244,7 +248,8 @@ function publishRange(
   const hasKeys = invalid === undefined && keepsKeys(routed)
   const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
-  const isFast = isPlain && !reportsPositions && isFastPath(state, queues, attributes)
+  const payer = paysForDisk(state, state.usage.payer) ? state.usage.payer : undefined
+  const isFast = isPlain && !reportsPositions && payer === undefined && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < rangeEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
@@ -265,12 +270,18 @@ function publishRange(
         continue
       }
     }
-    const end =
+    const most =
       mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, rangeEnd), i + storeMax(context, routed, attributes))
+    const fitting =
+      payer === undefined || hasKeys || invalid !== undefined
+        ? most
+        : endWithinQuota(state, payer, routed, frame, i, most)
+    const end = typeof fitting === 'number' ? fitting : most
     const dedupRejection = hasId && retainsId(routed) ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =
       invalid ??
       dedupRejection ??
+      (typeof fitting === 'number' ? undefined : fitting) ??
       (hasKeys ? new KeyWrites(state).reserve(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection

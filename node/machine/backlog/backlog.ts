@@ -20,6 +20,7 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
+import { BacklogCharges } from './charges.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyQueue } from './key-queue.ts'
 import { isBefore } from './key-round-robin.ts'
@@ -98,6 +99,8 @@ export class Backlog {
   #unrouted = 0
   /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
+  /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
+  #charges: BacklogCharges | undefined
 
   get length(): number {
     return this.ready + this.#possiblePoison.length + this.delayed
@@ -338,21 +341,21 @@ export class Backlog {
 
   /** Holds messages that were published with a delay until they are due. */
   postpone(range: MessageRange, dueMs: number): void {
-    this.#pending.push(dueMs, range)
+    this.#pending.push(dueMs, this.#charge('delayed', range, 1))
     if (range.metadata?.isDead) this.#unrouted += range.count
   }
 
   /** Holds messages that were published for delivery at the wall-clock time `atMs`, until they are due. */
   schedule(range: MessageRange, atMs: number): void {
     this.#scheduled ??= new SortedMessages()
-    this.#scheduled.push(atMs, range)
+    this.#scheduled.push(atMs, this.#charge('delayed', range, 1))
   }
 
   /**
    * Removes and returns up to `most` of the messages that wait for a wall-clock time, earliest first. One must exist.
    */
   takeScheduled(most: number): MessageRange {
-    return takeForEnqueue(this.#scheduled!, most)
+    return this.#charge('delayed', takeForEnqueue(this.#scheduled!, most), -1)
   }
 
   /**
@@ -362,8 +365,8 @@ export class Backlog {
    */
   requeue(range: MessageRange, dueMs = 0, isUndone = false): void {
     // Messages that return after a delay keep blocking the later messages with their key until the delay is over.
-    if (dueMs !== 0) this.#delayed.push(dueMs, range)
-    else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(range)
+    if (dueMs !== 0) this.#delayed.push(dueMs, this.#charge('delayed', range, 1))
+    else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(this.#charge('ready', range, 1))
     else {
       this.#countBytes(range, 1)
       if (hasKey(range.metadata)) {
@@ -404,13 +407,13 @@ export class Backlog {
 
   /** Takes a message whose requeue delay is over. There must be one. */
   takeReturned(): MessageRange {
-    return this.#delayed.take()
+    return this.#charge('delayed', this.#delayed.take(), -1)
   }
 
   /** Takes messages whose publish delay is over, at most `most`. Undefined if there are none. */
   takePending(nowMs: number, most: number): MessageRange | undefined {
     if (this.#pending.length === 0 || this.#pending.dueMs > nowMs) return undefined
-    const range = takeForEnqueue(this.#pending, most)
+    const range = this.#charge('delayed', takeForEnqueue(this.#pending, most), -1)
     if (range.metadata?.isDead) this.#unrouted -= range.count
     return range
   }
@@ -541,7 +544,7 @@ export class Backlog {
     }
     const source = this.#expiresFirst()
     const range = source.takeExpiring(most)
-    if (source === this.#possiblePoison) return this.#released(range)
+    if (source === this.#possiblePoison) return this.#released(this.#charge('ready', range, -1))
     return this.#countBytes(source instanceof PriorityLevel ? this.#count(source, range, -1) : range, -1)
   }
 
@@ -552,7 +555,7 @@ export class Backlog {
 
   /** Takes one possible poison message. There must be one. */
   takePossiblePoison(): MessageRange {
-    return this.#possiblePoison.take(1)
+    return this.#charge('ready', this.#possiblePoison.take(1), -1)
   }
 
   /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
@@ -570,23 +573,28 @@ export class Backlog {
 
   /**
    * The work that `clear` or `setRule` would count toward an entry's budget: the number of message keys in use, plus
-   * the possible poison messages and retrying messages, which may block a key.
+   * the possible poison messages and retrying messages, which may block a key, plus the payers of the messages.
    */
   get keyRows(): number {
+    return this.#keyRows + (this.#charges === undefined ? 0 : this.#charges.ready.size + this.#charges.delayed.size)
+  }
+
+  get #keyRows(): number {
     const keys = this.#keyed?.size ?? 0
     return keys === 0 ? 0 : keys + this.#possiblePoison.length + this.#delayed.length
   }
 
   /** Removes all messages, except dead letters that wait to be routed to other queues. */
   clear(): void {
-    if (this.keyRows > 0) {
+    if (this.#keyRows > 0) {
       while (this.#possiblePoison.length > 0) this.release(this.#possiblePoison.take(1).metadata, 1)
       for (const { range } of this.#delayed.rows()) this.release(range.metadata, range.count)
     }
     this.#delayed.clear()
     const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ range }) => range.metadata?.isDead)
     this.#pending.clear()
-    for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, range)
+    this.#charges?.delayed.clear()
+    for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, this.#charge('delayed', range, 1))
     this.#scheduled = undefined
     this.clearReady()
   }
@@ -596,13 +604,14 @@ export class Backlog {
     for (const level of this.#levels) level.clear()
     this.#inOtherLevels = 0
     this.#levelOrder = undefined
-    if (this.keyRows > 0) {
+    if (this.#keyRows > 0) {
       while (this.#possiblePoison.length > 0) this.release(this.#possiblePoison.take(1).metadata, 1)
     }
     this.#possiblePoison.clear()
     this.#keyed = this.#keyed?.cleared()
     this.#sqsDeadLetters = undefined
     this.#waitingBytes = 0
+    this.#charges?.ready.clear()
   }
 
   /**
@@ -648,13 +657,28 @@ export class Backlog {
     const ready = afterRemoval(this.#findReady(wanted, handle), (range) => this.#countBytes(range, -1))
     if (ready !== undefined) return { is: 'ready', ...ready }
     const possiblePoison = this.#possiblePoison.find(handle.list, wanted)
-    if (possiblePoison !== undefined) return { is: 'possiblePoison', ...possiblePoison }
+    if (possiblePoison !== undefined) return { is: 'possiblePoison', ...this.#releasing('ready', possiblePoison) }
     const { dueMs = 0 } = handle
     const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
-    if (retrying !== undefined) return { is: 'retrying', ...retrying }
+    if (retrying !== undefined) return { is: 'retrying', ...this.#releasing('delayed', retrying) }
     const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
     // A pending dead letter only waits here to be routed to other queues, so it does not count as found.
-    return pending === undefined || pending.range.metadata?.isDead ? undefined : { is: 'pending', ...pending }
+    if (pending === undefined || pending.range.metadata?.isDead) return undefined
+    return { is: 'pending', ...this.#releasing('delayed', pending) }
+  }
+
+  /** Returns the found message with a `remove` that also releases its charge. */
+  #releasing(part: keyof BacklogCharges, found: Found): Found {
+    return afterRemoval(found, (range) => this.#charge(part, range, -1))!
+  }
+
+  /** Counts messages toward the quota of their payer (`change` is 1), or releases them (-1). Returns `range`. */
+  #charge(part: keyof BacklogCharges, range: MessageRange, change: 1 | -1): MessageRange {
+    const charge = range.metadata?.charge
+    if (charge === undefined) return range
+    this.#charges ??= new BacklogCharges(charge.total)
+    this.#charges[part].add(charge.payer, change * range.count * charge.bytes)
+    return range
   }
 
   #findReady(
@@ -714,13 +738,14 @@ export class Backlog {
   }
 
   /**
-   * Updates `waitingBytes`, and the indexes of moved-back messages and SQS dead letters, after messages have become
-   * ready (`change` is 1) or stopped being ready (-1). Returns `range`.
+   * Updates `waitingBytes`, the charges, and the indexes of moved-back messages and SQS dead letters, after messages
+   * have become ready (`change` is 1) or stopped being ready (-1). Returns `range`.
    */
   #countBytes(range: MessageRange, change: 1 | -1): MessageRange {
     const { metadata } = range
     if (metadata === undefined) return range
     this.#waitingBytes += change * range.count * metadata.bytes
+    if (metadata.charge !== undefined) this.#charge('ready', range, change)
     if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(range)).indexMovedBack(range, change)
     if (metadata.source !== undefined) {
       this.#sqsDeadLetters ??= new SqsDeadLetters()

@@ -7,6 +7,7 @@
 import type { DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { ListEnd } from '../../../wire/redis/operations.ts'
+import type { Charge } from '../base/charge.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
 /**
@@ -129,6 +130,8 @@ export interface MessageMetadata {
    * dead-letter record names the queue instead.
    */
   readonly movedFrom: string | undefined
+  /** Undefined unless the message counts toward a user's quota `diskBytes`. It keeps its charge in every queue. */
+  readonly charge: Charge | undefined
 }
 
 /**
@@ -156,6 +159,7 @@ const none: MessageMetadata = {
   movedBackAt: 0,
   source: undefined,
   movedFrom: undefined,
+  charge: undefined,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
@@ -190,8 +194,9 @@ export function withDeadLetterRecord(
 }
 
 /** The fields that a message keeps when it moves to another queue. */
-function keptFields({ bytes, key, priority, given, sent, movedFrom }: MessageMetadata): Partial<MessageMetadata> {
-  return { bytes, key, priority, given, sent, movedFrom }
+function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
+  const { bytes, key, priority, given, sent, movedFrom, charge } = metadata
+  return { bytes, key, priority, given, sent, movedFrom, charge }
 }
 
 /**
@@ -312,13 +317,27 @@ export function ordered(
 }
 
 /**
- * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority, destination
- * and first queue are kept.
+ * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority, destination,
+ * first queue and charge are kept.
  */
 export function freshMetadata(metadata = none): MessageMetadata | undefined {
   const { bytes, key, priority, given, sent, movedFrom } = metadata
   if (sent !== undefined || movedFrom !== undefined) return { ...none, ...keptFields(metadata) }
-  return withSize(ordered(key, priority, given), bytes)
+  return withCharge(withSize(ordered(key, priority, given), bytes), metadata.charge)
+}
+
+/** Shared metadata objects for messages whose only metadata is their charge. */
+const charged = new WeakMap<Charge, MessageMetadata>()
+
+/** Adds the charge, if there is one, to the metadata. */
+export function withCharge(
+  metadata: MessageMetadata | undefined,
+  charge: Charge | undefined,
+): MessageMetadata | undefined {
+  if (charge === undefined) return metadata
+  if (metadata !== undefined && metadata !== none) return { ...metadata, charge }
+  if (!charged.has(charge)) charged.set(charge, { ...none, charge })
+  return charged.get(charge)
 }
 
 /** Returns the metadata with the destination to which the message was published. */
@@ -387,6 +406,7 @@ export function withTimes(
     movedBackAt: metadata.movedBackAt,
     source: metadata.source,
     movedFrom: metadata.movedFrom,
+    charge: metadata.charge,
   }
 }
 
@@ -408,6 +428,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
   if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0 || metadata.movedFrom !== undefined) return metadata
+  if (metadata.charge !== undefined) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -431,6 +452,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.movedBackAt !== b.movedBackAt || a.movedFrom !== b.movedFrom) return false
   if (a.source?.id !== b.source?.id || a.source?.keepsKey !== b.source?.keepsKey) return false
+  if (a.charge?.payer !== b.charge?.payer || a.charge?.bytes !== b.charge?.bytes) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }

@@ -9,6 +9,7 @@
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
  * the columns with the list (copy on write).
  */
+import { countCharge } from './charges.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRange } from './order-key.ts'
@@ -38,6 +39,8 @@ export class UnackedDeliveries {
   #size = 0
   /** True while the arrays may be shared with a snapshot (`capture`). They are copied before a row in use changes. */
   #isShared = false
+  /** True if a message that counts toward the quota `diskBytes` was added since the list was last empty. */
+  #hasCharges = false
 
   /** Number of unacked deliveries. */
   get size(): number {
@@ -75,6 +78,9 @@ export class UnackedDeliveries {
     if (this.#optional !== undefined) for (let i = 0; i < count; i++) this.#optional.set(first + i, range, i)
     this.#end = first + count
     this.#size += count
+    if (range.metadata?.charge === undefined) return
+    this.#hasCharges = true
+    countCharge(range, 1)
   }
 
   /** Returns the first row whose delivery number is `delivery` or above, or `endRow` if there is none. */
@@ -156,13 +162,22 @@ export class UnackedDeliveries {
    */
   remove(firstRow: number, endRow: number): void {
     if (this.#isShared) this.#own()
+    if (this.#hasCharges) this.#releaseCharges(firstRow, endRow)
     this.#attempts.fill(0, firstRow, endRow)
     this.#size -= endRow - firstRow
     if (this.#size === 0) return this.clear()
     while (this.#attempts[this.#start] === 0) this.#start++
   }
 
+  #releaseCharges(firstRow: number, endRow: number): void {
+    for (let row = firstRow; row < endRow; row++) {
+      if (this.isOpen(row)) countCharge({ metadata: this.metadataAt(row), count: 1 }, -1)
+    }
+  }
+
   clear(): void {
+    if (this.#hasCharges && this.#size > 0) this.#releaseCharges(this.#start, this.#end)
+    this.#hasCharges = false
     this.#start = 0
     this.#end = 0
     this.#size = 0

@@ -238,6 +238,11 @@ const firstVersions = {
    * on partitions and on the bindings of streams are higher.
    */
   hasClusterLimits: 6,
+  /**
+   * Users may have quotas for bytes on disk and for what Kafka and Redis keep. A new store reserves only the limits
+   * that its declaration names. What streams reserve is kept in counters, and no longer summed for each declaration.
+   */
+  countsUsage: 6,
   /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
   hasConsumerGroups: 5,
   /** A queue may keep job results, and settle frames may carry a handler's progress, return value or error. */

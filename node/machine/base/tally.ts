@@ -12,4 +12,43 @@ export class Tally {
     if (count === 0) this.#counts.delete(name)
     else this.#counts.set(name, count)
   }
+
+  /** The number of names whose count is not 0. */
+  get size(): number {
+    return this.#counts.size
+  }
+
+  [Symbol.iterator](): IterableIterator<[name: string, count: number]> {
+    return this.#counts.entries()
+  }
+}
+
+/**
+ * The part of a tally that one queue or partition accounts for. When that queue or partition is emptied, its part is
+ * subtracted in one step for each name, however many messages it had.
+ */
+export class Subtotal {
+  readonly #total: Tally
+  #own = new Tally()
+
+  constructor(total: Tally) {
+    this.#total = total
+  }
+
+  get size(): number {
+    return this.#own.size
+  }
+
+  add(name: string, change: number): void {
+    this.#own.add(name, change)
+    this.#total.add(name, change)
+  }
+
+  /** Subtracts the whole part from the total. Returns the number of its names. */
+  clear(): number {
+    const own = this.#own
+    for (const [name, count] of own) this.#total.add(name, -count)
+    this.#own = new Tally()
+    return own.size
+  }
 }

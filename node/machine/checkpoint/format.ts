@@ -99,6 +99,8 @@ export const Section = {
   retentionGrace: 192,
   segments: 79,
   streamRanges: 77,
+  /** What the messages of partitions count toward the quota `diskBytes`. */
+  partitionCharges: 220,
   delayedStreamRanges: 78,
   groups: 80,
   groupOffsets: 81,

@@ -6,7 +6,7 @@ import {
   patternPermissions,
   plainPermissions,
 } from '../../../wire/model/permissions.ts'
-import { QUOTAS } from '../../../wire/model/quotas.ts'
+import { FIRST_QUOTAS, LATER_QUOTAS, QUOTAS } from '../../../wire/model/quotas.ts'
 import { flatMap, map } from './capture-steps.ts'
 import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
 import { ensure, present } from './format.ts'
@@ -28,7 +28,8 @@ export const userSections = {
       password: text,
       scram: since(6, text, ''),
       ...allOf(PLAIN_PERMISSIONS, flag),
-      ...allOf(QUOTAS, since(5, optional(real, NEVER), undefined)),
+      ...allOf(FIRST_QUOTAS, since(5, optional(real, NEVER), undefined)),
+      ...allOf(LATER_QUOTAS, since(6, optional(real, NEVER), undefined)),
     },
     rows: ({ state }) =>
       map(state.users, ({ name, password, scram, rights, quotas }) => ({

@@ -1,10 +1,12 @@
 /** The command that sets a limit of the cluster. A lower limit rejects new items, and removes none. */
+
 import { type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { clusterLimit } from '../base/cluster-limits.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
+import { recountStore } from '../state/usage/streams.ts'
 import { type CommandResult, invalid } from './result.ts'
 
 export function setLimit({ state }: ApplyContext, _session: Session, { limit, value }: Fields): CommandResult {
@@ -17,6 +19,8 @@ export function setLimit({ state }: ApplyContext, _session: Session, { limit, va
   const store = state.streams.get(VALUE_STORE)
   if (store?.kind === 'store' && (name === 'redisKeys' || name === 'redisBytes')) {
     store[name === 'redisKeys' ? 'maxKeys' : 'maxBytes'] = clusterLimit(state, name)
+    store.usage[name === 'redisKeys' ? 'reservesKeys' : 'reservesBytes'] = false
+    recountStore(state, store)
     // The timer drops the replaced values for which a lower limit leaves no room.
     state.timers.setNoLater(store.ageCheck, state.timeMs)
   }

@@ -10,6 +10,7 @@ import { keepList } from '../lifecycle/queue-expiry.ts'
 import { readyIn } from '../queries/groups.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, Redrive, type Session, settingOf } from '../state/state.ts'
 import { redriveUser } from './permissions.ts'
 import {
@@ -62,6 +63,9 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     const cause = `the ttlMs of the group '${queue.name}' would start for unread messages that cannot be moved at once`
     return precondition(`${cause}: remove that setting for the move`)
   }
+  // No quota refuses what a group reads. Without this check, seeks and moves could copy a stream again and again.
+  const excess = movesUnread ? quotaRejection(state, queue.creator, 'diskBytes') : undefined
+  if (excess !== undefined) return excess
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
   if (movesUnread) state.walked += queue.group!.stream.partitions.length

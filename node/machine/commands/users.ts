@@ -16,7 +16,7 @@ import {
   type UserRights,
   WRAPPED_PASSWORD_HASH,
 } from '../../../wire/model/permissions.ts'
-import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
+import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -118,7 +118,7 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
     firstProblem(accessKeys, accessKeyProblem) ??
     firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
-    firstProblem(quotas, quotaProblem)
+    firstProblem(quotas, (name, value) => quotaProblem(name, value, rules.countsUsage ? QUOTAS : FIRST_QUOTAS))
   return problem ?? { password, scram, tokens: digests, accessKeys, rights, denied, quotas }
 }
 

@@ -4,9 +4,15 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
-import { type MessageMetadata, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
+import {
+  type MessageMetadata,
+  roundedSize,
+  withCharge,
+  withDestination,
+  withSize,
+} from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
-import { messagePosition } from '../entry/entry.ts'
+import { messagePosition, positionMessage } from '../entry/entry.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isStored, type Recipients } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -14,6 +20,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
+import { chargeInQueue, paysForDisk, rangesByCharge } from '../state/usage/payers.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
@@ -96,8 +103,9 @@ export function store(
     streams === undefined
       ? 0
       : storeInStreams(context, streams, published, first, count, dueOf(state, attributes), attributes)
+  const isCharged = paysForDisk(state, state.usage.payer)
   const storeAll = (queue: Queue, all: Iterable<MessageRange>) => {
-    for (const range of all) {
+    for (const range of isCharged ? withCharges(state, published, all) : all) {
       storeRange(context, queue, range, attributes)
       ranges++
     }
@@ -121,6 +129,10 @@ export function store(
   return ranges
 }
 
+function* withCharges(state: State, published: PublishFrame, ranges: Iterable<MessageRange>): Iterable<MessageRange> {
+  for (const range of ranges) yield* rangesByCharge(state, published, positionMessage(range.position), range)
+}
+
 /**
  * The most messages that the caller may pass to one call of `store`. If each message may become a separate range, the
  * entry's remaining routing budget bounds the number. Delayed messages are also bounded by the streams' capacity for
@@ -135,7 +147,7 @@ export function storeMax(
   const isLimited = streams !== undefined && isLater(state, attributes)
   const most = (isLimited && capacityInStreams(state, streams)) || limits.frameMessagesMax
   if (!state.rules.countsSplitRanges || queues.length === 0) return most
-  const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
+  const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders || paysForDisk(state, state.usage.payer)
   return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
 }
 
@@ -267,10 +279,11 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
   const { state, index, frame } = context
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
   const [part] = partsOf(published, i, 1, storedDestinationOf(state, queue))
-  const metadata = withSize(
+  const sized = withSize(
     metadataIn(state, queue, published, part!),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
+  const metadata = withCharge(sized, chargeInQueue(state, state.usage.payer, published.size(i)))
   const range = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   context.refused ??= []
   context.refused.push({ queue, range: { ...range, metadata } })

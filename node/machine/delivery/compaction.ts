@@ -16,6 +16,7 @@ import {
 } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
+import { countsByUse, ensureValueCharges, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
 import type { Envelope } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
@@ -52,8 +53,9 @@ export function putCompacted(
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
   if (value !== undefined) {
-    const { index, position, bytes, isTombstone, timestampMs, expiresMs } = value
-    compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
+    const { index, position, bytes, isTombstone, timestampMs, expiresMs, payer } = value
+    if (payer !== undefined) ensureValueCharges(context.state, stream, compacted)
+    compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs, payer })
   } else if (compacted.get(key) !== undefined) {
     // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
     compacted.add({
@@ -144,6 +146,7 @@ function step(state: State, stream: Stream, partition: Partition, nowMs = Number
   }
   state.streamTotals.count(partition, 1)
   state.streamTotals.countCompacted(stream, compacted, 1)
+  if (row === undefined && countsByUse(stream)) recountStore(state, stream)
   return true
 }
 

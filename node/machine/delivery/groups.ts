@@ -6,7 +6,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
+import { roundedSize, withCharge, withDestination, withSize } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import {
   BACKFILL_AHEAD_BYTES,
@@ -22,6 +22,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
+import { chargeInQueue } from '../state/usage/payers.ts'
 import { RangeMatcher } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
 import { isMarker, type LoggedRange } from '../stream/tail.ts'
@@ -226,10 +227,13 @@ export function partsAround(range: LoggedRange, offset: number, removed: readonl
   })
 }
 
-/** Enqueues messages of the stream in the group. */
+/**
+ * Enqueues messages of the stream in the group. They count toward the quota `diskBytes` of the group's creator, since
+ * the group keeps them whatever the stream's retention, and their publisher cannot remove them there.
+ */
 export function enqueueInGroup(context: ApplyContext, { queue, cursor }: StreamGroup, range: LoggedRange): void {
   cursor.countTaken(queue.backlog.length, range.count, range.bytes)
-  enqueueLogged(context, queue, range)
+  enqueueLogged(context, queue, range, undefined, queue.creator)
 }
 
 /**
@@ -241,14 +245,16 @@ export function enqueueLogged(
   queue: Queue,
   range: LoggedRange,
   { orderIndex, orderNumber } = context.nextOrderKey(range.count),
+  payer = range.payer,
 ): MessageRange {
   const { state } = context
   const { index, position, count, bytes, envelope } = range
   const ordered = orderedIn(state, queue.settings.maxPriority, envelope.key, envelope.priority)
   const isSized = queue.group === undefined && countsBytes(state, queue)
   const sized = isSized ? withSize(ordered, roundedSize(Math.ceil(bytes / count))) : ordered
-  const metadata =
+  const routable =
     storedDestinationOf(state, queue) === 'nothing' ? sized : withDestination(sized, envelopeDestination(envelope))
+  const metadata = withCharge(routable, chargeInQueue(state, payer, Math.ceil(bytes / count)))
   state.totals.joined += count
   const enqueued = { index, position, count, attempts: 0, orderIndex, orderNumber, metadata }
   enqueue(context, queue, enqueued)

@@ -1,6 +1,7 @@
 /**
  * Checks messages before they are written to streams that track keys: the `expectedOffset` of a conditional append, and
- * the limits on keys and bytes. Also refuses messages for a stream that has no Redis ids left.
+ * the limits on keys and bytes. Also refuses messages for a stream that has no Redis ids left, and those that would
+ * exceed a quota for messages or values.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -11,6 +12,9 @@ import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { atLimit, clusterLimit, raisedLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
+import { payerOf } from '../state/usage/payers.ts'
+import { PlannedUsage, pendingValuesRejection } from '../state/usage/planned.ts'
+import { countsByUse } from '../state/usage/streams.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
@@ -22,6 +26,7 @@ const FORGOTTEN_KEYS_MAX = 16
 interface Last {
   readonly offset: number
   readonly bytes: number
+  readonly payer?: string | undefined
 }
 
 /** The state that a stream with keys will have once the messages that have passed the checks so far are stored. */
@@ -62,11 +67,28 @@ export class KeyWrites {
   /** The keys and bytes that the accepted messages will add to the compacted streams. */
   #compactedKeys = 0
   #compactedBytes = 0
+  #payer: string | undefined
+  /** False for a dead letter, which no quota refuses. */
+  #checksQuotas = true
+  #plannedUsage: PlannedUsage | undefined
 
   /** `partition` is the partition of the route's target stream, if the messages name one, as a Kafka batch does. */
   constructor(state: State, partition?: number) {
     this.#state = state
     this.#partition = partition
+    this.#payer = state.usage.payer
+  }
+
+  static forDeadLetter(state: State): KeyWrites {
+    const writes = new KeyWrites(state)
+    writes.#payer = undefined
+    writes.#checksQuotas = false
+    return writes
+  }
+
+  get #usage(): PlannedUsage {
+    this.#plannedUsage ??= new PlannedUsage(this.#state)
+    return this.#plannedUsage
   }
 
   /**
@@ -85,17 +107,24 @@ export class KeyWrites {
       else if (isTarget) rejection ??= this.#reserveCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
       else rejection ??= this.#reserveCompacted(stream, frame, i, undefined, 0)
     }
-    return rejection
+    if (rejection !== undefined || this.#payer === undefined) return rejection
+    return this.reserveCopies(frame.size(i), route.queues.length, countUncompacted(streams))
+  }
+
+  /** Checks a message that goes to this many queues and uncompacted streams against its payer's quota `diskBytes`. */
+  reserveCopies(size: number, queues: number, streams: number): Rejection | undefined {
+    return this.#payer === undefined ? undefined : this.#usage.addCopies(this.#payer, size, queues, streams)
   }
 
   /**
    * Checks the cluster-wide limits of compacted streams. A new key that occurs twice in a frame is counted twice. A
    * message that adds neither a key nor bytes is accepted up to twice the limits.
    */
-  #reserveCompacted({ partitions }: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
+  #reserveCompacted(stream: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
     const key = compactionKeyOf(envelopeOf(frame, i))
-    const last =
-      partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.compacted!.get(key)
+    const { partitions } = stream
+    const compacted = partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.compacted!
+    const last = compacted.get(key)
     const isDelete = readKeyWrite(keyWrite).kind === 'delete'
     const isNew = last === undefined && !isDelete
     const moreBytes = isDelete ? 0 : Math.max(0, frame.size(i) + key.length - (last?.bytes ?? 0))
@@ -109,25 +138,39 @@ export class KeyWrites {
       return atLimit(state, 'compactedKeys', `the compacted streams would have more than ${keysMax} keys`)
     }
     const allowedBytes = moreBytes > 0 ? bytesMax : 2 * raisedLimit(state, 'compactedBytes')
-    if (compactedValueBytes + this.#compactedBytes <= allowedBytes) return undefined
-    const problem = `the values of the compacted streams would have more than ${bytesMax} bytes`
-    return atLimit(state, 'compactedBytes', problem)
+    if (compactedValueBytes + this.#compactedBytes > allowedBytes) {
+      const problem = `the values of the compacted streams would have more than ${bytesMax} bytes`
+      return atLimit(state, 'compactedBytes', problem)
+    }
+    const payer = this.#payer
+    if (payer === undefined) return undefined
+    const rejection = compacted.pending > 0 ? pendingValuesRejection(state, payer) : undefined
+    if (rejection !== undefined || isDelete) return rejection
+    if (last?.payer === payer) return this.#usage.addValue(payer, stream, 0, moreBytes)
+    return this.#usage.addValue(payer, stream, 1, frame.size(i) + key.length)
   }
 
   /**
    * Predicts whether the streams of the route would reject a plain message with this key and size for their limits on
-   * keys and bytes. Returns the rejection, and changes no state.
+   * keys and bytes, or for a quota of `user`. Returns the rejection, and changes no state.
    */
-  static foresee(state: State, { streams = [] }: Route, key: string, size: number): Rejection | undefined {
+  static foresee(
+    state: State,
+    { queues, streams = [] }: Route,
+    key: string,
+    size: number,
+    user: string,
+  ): Rejection | undefined {
+    const writes = new KeyWrites(state)
+    writes.#payer = payerOf(state, user)
     for (const stream of streams) {
       const { maxKeys, keys, partitions } = stream
       if (partitions[0]!.isOutOfIds) return outOfIds(stream)
       const mayForgetKey = (keys?.rows.first?.offset ?? Number.POSITIVE_INFINITY) < partitions[0]!.first
-      const rejection =
-        maxKeys === 0 || mayForgetKey ? undefined : new KeyWrites(state).#plan(stream, key, size, 0, false)
+      const rejection = maxKeys === 0 || mayForgetKey ? undefined : writes.#plan(stream, key, size, 0, false)
       if (rejection !== undefined) return rejection
     }
-    return undefined
+    return writes.reserveCopies(size, queues.length, countUncompacted(streams))
   }
 
   #reserve(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
@@ -181,6 +224,8 @@ export class KeyWrites {
         `the values of '${name}' would have more than ${maxBytes} bytes${also}, which is its maxBytes`,
       )
     }
+    const excess = compacted && this.#planValue(stream, isLater ? undefined : last, isDelete ? undefined : bytes)
+    if (excess !== undefined) return excess
     if (isLater) {
       planned.delayed++
       planned.delayedCharacters += key.length
@@ -188,11 +233,30 @@ export class KeyWrites {
       return undefined
     }
     planned.moreCharacters += moreKeys * key.length
-    planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes })
+    planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes, payer: this.#payer })
     planned.next++
     planned.moreKeys += moreKeys
     planned.bytes += moreBytes
     return undefined
+  }
+
+  /**
+   * Checks a write to a store against the quotas of its payer and, unless the store has reserved its limits, against
+   * those of its creator and the limits of the cluster. `bytes` is undefined for a deletion.
+   */
+  #planValue(store: Stream, replaced: Last | undefined, bytes: number | undefined): Rejection | undefined {
+    const [payer, keys] = [this.#payer, Number(bytes !== undefined)]
+    let rejection: Rejection | undefined
+    if (countsByUse(store)) {
+      const creator = this.#checksQuotas ? store.creator : ''
+      const [moreKeys, moreBytes] = [keys - Number(replaced !== undefined), (bytes ?? 0) - (replaced?.bytes ?? 0)]
+      if (!store.usage.reservesKeys && moreKeys !== 0) rejection = this.#usage.addToStore(creator, 'keys', moreKeys)
+      if (!store.usage.reservesBytes && moreBytes !== 0)
+        rejection ??= this.#usage.addToStore(creator, 'storeBytes', moreBytes)
+    }
+    if (rejection !== undefined || payer === undefined) return rejection
+    const own = replaced?.payer === payer ? replaced : undefined
+    return this.#usage.addValue(payer, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 
   /** Builds the rejection at a limit of the stream. For Redis's store, that is the cluster's limit `ofRedis`. */
@@ -221,6 +285,10 @@ export class KeyWrites {
     this.#planned.set(stream, planned)
     return planned
   }
+}
+
+function countUncompacted(streams: readonly Stream[]): number {
+  return streams.reduce((count, { compacted }) => count + Number(compacted === undefined), 0)
 }
 
 function lastOf(stream: Stream, key: string): Last | undefined {

@@ -11,6 +11,8 @@ import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
+import { withPayer } from '../state/usage/payers.ts'
+import { countAppended, countDelayedUsage } from '../state/usage/streams.ts'
 import type { ConfirmedIds } from '../stream/confirmed-ids.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type Envelope, envelopeOf } from '../stream/envelope.ts'
@@ -90,26 +92,27 @@ export function rangesOf(
 
 /** Returns the range of the stored batch in the current frame. */
 export function storedBatchRange(
-  { index, frame }: ApplyContext,
+  { state, index, frame }: ApplyContext,
   published: PublishFrame,
   { count, decodedBytes }: StoredBatchSize,
 ): LoggedRange {
   const envelope = { ...envelopeOf(published, 0), decodedBytes }
-  return { index, position: messagePosition(frame, 0), count, bytes: published.size(0), envelope }
+  return withPayer(state, { index, position: messagePosition(frame, 0), count, bytes: published.size(0), envelope })
 }
 
 /**
  * Returns a range of the current frame's messages from `first` on: as many as fit into one range, but at most `most`.
  */
 function rangeAt(
-  { index, frame }: ApplyContext,
+  { state, index, frame }: ApplyContext,
   published: PublishFrame,
   first: number,
   most: number,
   envelope: Envelope,
 ): LoggedRange {
   const count = countThatFits(published, first, most)
-  return { index, position: messagePosition(frame, first), count, bytes: published.size(first, count), envelope }
+  const bytes = published.size(first, count)
+  return withPayer(state, { index, position: messagePosition(frame, first), count, bytes, envelope })
 }
 
 function countThatFits(published: PublishFrame, first: number, count: number): number {
@@ -143,6 +146,7 @@ export function appendRange(
   const hasIds = partition.lastId !== undefined || options.id !== undefined
   const stored = hasIds ? partition.withIds(range, options.id ?? partition.nextId(state.wallMs)) : range
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
+  if (range.payer !== undefined) countAppended(state, partition, range)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   const first = firstKeptBySize(stream, partition)
   const { tail } = partition
@@ -201,7 +205,7 @@ function appendCompacted(
   context: ApplyContext,
   stream: Stream,
   partition: Partition,
-  { index, position, count, bytes, envelope }: LoggedRange,
+  { index, position, count, bytes, envelope, payer }: LoggedRange,
   {
     keyWrite = 0,
     ttlMs = Number.POSITIVE_INFINITY,
@@ -214,7 +218,7 @@ function appendCompacted(
   const keptMs = kind === 'update' ? partition.compacted!.get(key)?.expiresMs : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.kind === 'compacted' ? Number.POSITIVE_INFINITY : ttlMs)
   const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
-  const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs }
+  const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs, payer }
   putCompacted(context, stream, partition, key, value)
 }
 
@@ -225,11 +229,13 @@ export function delay(state: State, stream: Stream, clock: DueTime['clock'], ran
   timersOf(state, clock).setNoLater(timer, range.dueMs)
 }
 
-function countDelayed({ streamTotals }: State, stream: Stream, range: DelayedRange, sign: 1 | -1): void {
+function countDelayed(state: State, stream: Stream, range: DelayedRange, sign: 1 | -1): void {
+  const { streamTotals } = state
   stream.delayed += sign * range.count
   stream.delayedSums[range.envelope.key === undefined ? 'keyless' : 'keyed'].add(range, sign)
   streamTotals.delayedRanges += sign
   streamTotals.delayedBytes += sign * range.bytes
+  countDelayedUsage(state, stream, range, sign)
 }
 
 /** Appends the delayed ranges that are due, up to `most` units of work. Returns the amount of work done. */

@@ -26,7 +26,7 @@ import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
-import { transactionRowsRejection } from './rules/transactions.ts'
+import { countHeldRange, transactionRowsRejection } from './rules/transactions.ts'
 import { kafkaOf } from './state/kafka.ts'
 import { partitionKey, type RememberedBatch } from './state/producers.ts'
 
@@ -107,7 +107,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     if (transaction === undefined || !isStored(others)) continue
     transaction.held.push(range)
     kafkaOf(state).producers.transactionRows++
-    kafkaOf(state).producers.heldMessages += range.count
+    countHeldRange(state, range, 1)
   }
   if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
@@ -168,7 +168,7 @@ function capacityRejection(
   }
   context.routing -= cost
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
-  if (!hasKeys && !mayBeFull) return undefined
+  if (!hasKeys && !mayBeFull && state.usage.payer === undefined) return undefined
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
   for (let i = 0; i < frame.count; i++) {
     const rejection =

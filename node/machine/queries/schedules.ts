@@ -27,7 +27,7 @@ export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: num
   if (capacityOn(state, routed) === 0) return rejectionWhenFull(state, routed)
   const full = routed.queues.find((queue) => capacityOf(state, queue, roundedSize(bytesOf(schedule))) <= 0)
   if (full !== undefined) return { code: 'QueueFull', message: `the queue '${full.name}' is full` }
-  return KeyWrites.foresee(state, routed, schedule.definition.schedule, bytesOf(schedule))
+  return KeyWrites.foresee(state, routed, schedule.definition.schedule, bytesOf(schedule), schedule.owner)
 }
 
 /**

@@ -125,7 +125,7 @@ export const redisSections = {
       ensure(!redisGroups.has(name), 'a Redis group is there twice')
       redisGroups.set(
         name,
-        Object.assign(new RedisGroup(name, groupTotalsOf(state)), { lastId, offset, creator, progress }),
+        Object.assign(new RedisGroup(name, groupTotalsOf(state), creator), { lastId, offset, progress }),
       )
     },
   }),

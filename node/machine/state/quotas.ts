@@ -2,41 +2,55 @@
  * Checks the quotas of users. A quota rejects new resources and removes none, so a user may exceed a quota that was set
  * later.
  */
-import { exceededQuota, QUOTAS, type Quota, type QuotaUsage } from '../../../wire/model/quotas.ts'
+import { exceededQuota, QUOTAS, type Quota, type QuotaInUse, type QuotaUsage } from '../../../wire/model/quotas.ts'
 import type { Rejection } from './outcomes.ts'
 import type { State, Stream } from './state.ts'
 
-/** The quotas that count what a user's streams reserve when they are declared, rather than what they use. */
+/** The quotas from which a stream reserves when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
 
-type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
+export type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
 
 const counters: { readonly [Q in Quota]: (state: State, user: string) => number } = {
   queues: ({ users }, user) => users.queues.of(user),
   dedupIds: ({ dedup }, user) => dedup.accounts.idsByUser.of(user),
   connections: ({ users }, user) => users.connections.of(user),
   schedules: ({ schedules }, user) => schedules.countOf(user),
-  keys: (state, user) => reservedBy(state, user, 'keys'),
-  storeBytes: (state, user) => reservedBy(state, user, 'storeBytes'),
-  partitions: (state, user) => reservedBy(state, user, 'partitions'),
+  keys: ({ usage }, user) => usage.keys.of(user),
+  storeBytes: ({ usage }, user) => usage.storeBytes.of(user),
+  partitions: ({ usage }, user) => usage.partitions.of(user),
+  diskBytes: ({ usage }, user) => usage.diskBytes.of(user),
+  streamBindings: ({ usage }, user) => usage.streamBindings.of(user),
+  compactedKeys: ({ usage }, user) => usage.compactedKeys.of(user),
+  compactedBytes: ({ usage }, user) => usage.compactedBytes.of(user),
+  redisKeys: ({ usage }, user) => usage.redisKeys.of(user),
+  redisBytes: ({ usage }, user) => usage.redisBytes.of(user),
+  redisGroups: ({ protocols }, user) => protocols.usage.redisGroups(user),
+  redisPendingEntries: ({ protocols }, user) => protocols.usage.redisPendingEntries(user),
+  committedOffsets: ({ protocols }, user) => protocols.usage.committedOffsets(user),
+  producers: ({ protocols }, user) => protocols.usage.producers(user),
 }
 
 export function usageOf(state: State, user: string): QuotaUsage {
   return Object.fromEntries(QUOTAS.map((quota) => [quota, counters[quota](state, user)])) as QuotaUsage
 }
 
-function reservationOf({ maxKeys, maxBytes, partitions }: Stream): Reservation {
-  return { keys: maxKeys, storeBytes: maxBytes, partitions: partitions.length }
+/** How much more the user may have. Infinity if the quota is not set. */
+export function roomInQuota(state: State, user: string, quota: Quota): number {
+  const most = state.users.get(user)?.quotas[quota]
+  return most === undefined ? Number.POSITIVE_INFINITY : Math.max(0, most - counters[quota](state, user))
 }
 
-/**
- * Sums the keys, store bytes or partitions (as `quota` says) that the user's streams reserve. The scan is bounded,
- * since there are at most `limits.partitionsMax` streams.
- */
-function reservedBy({ streams }: State, user: string, quota: keyof Reservation): number {
-  let sum = 0
-  for (const stream of streams.values()) if (stream.creator === user) sum += reservationOf(stream)[quota]
-  return sum
+/** Lists the quotas that are set, of all users. */
+export function quotasInUse(state: State): QuotaInUse[] {
+  return [...state.users].flatMap(({ name: user, quotas }) =>
+    (Object.entries(quotas) as [Quota, number][]).map(([quota, limit]) => ({
+      user,
+      quota,
+      limit,
+      used: counters[quota](state, user),
+    })),
+  )
 }
 
 /**
@@ -67,9 +81,10 @@ export function reservationRejection(
 ): Rejection | undefined {
   const creator = known?.creator ?? user
   for (const quota of RESERVED) {
-    const added = wanted[quota] - (known === undefined ? 0 : reservationOf(known)[quota])
+    const added = wanted[quota] - (known?.usage[quota] ?? 0)
     if (added <= 0) continue
-    state.walked += state.streams.size
+    // Earlier machine versions summed the user's streams in a loop, and charged that work to the entry.
+    if (!state.rules.countsUsage) state.walked += state.streams.size
     const rejection =
       quotaRejection(state, creator, quota, added) ??
       (creator === user ? undefined : quotaRejection(state, user, quota, wanted[quota]))

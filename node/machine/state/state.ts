@@ -46,6 +46,7 @@ import type { SqsReceives } from './sqs-receives.ts'
 import { StreamDeadLetters } from './stream-dead-letters.ts'
 import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
+import { StreamUsage, Usage } from './usage/usage.ts'
 import { Users } from './users.ts'
 
 /** What a timer is for: its kind, and the object that it belongs to. apply/timers.ts has the handler for each kind. */
@@ -618,7 +619,7 @@ export interface StreamDelay {
 /**
  * - `plain` keeps all messages until its retention removes them.
  * - `keyed` does so too. It has one partition, and indexes the last offset of each key.
- * - `store` has one partition, keeps only the last message of each key, and reserves its keys and bytes.
+ * - `store` has one partition, keeps only the last message of each key, and has its own limits on keys and bytes.
  * - `compacted` keeps only the last message of each key, as a compacted Kafka topic does. It may have any number of
  *   partitions, and shares its limits with all other compacted streams.
  */
@@ -664,6 +665,7 @@ export class Stream {
   keys: KeyOffsets | undefined
   /** The most bytes that a store may have. It is 0 for the other kinds. */
   maxBytes = 0
+  readonly usage = new StreamUsage()
   /** The topic configuration that the Kafka adapter stores with the stream. The machine does not interpret it. */
   config = ''
   /** The machine time until which the stream refuses stored batches, because it has just refused one. */
@@ -844,6 +846,10 @@ export interface Protocols {
   /** The state of Kafka's producers and groups. Its type is unknown here, since this file must not import kafka/. */
   readonly kafka: unknown
   readonly redis: unknown
+  /** How much a user has of each quota that concerns one protocol. */
+  readonly usage: Readonly<
+    Record<'redisGroups' | 'redisPendingEntries' | 'committedOffsets' | 'producers', (user: string) => number>
+  >
   /** Lets the protocols react to a newly created queue or stream. It is not called when a checkpoint is restored. */
   afterCreation(state: State, created: Queue | Stream): void
   /** Lets the protocols react to the deletion of a stream, once it is certain and before the stream is removed. */
@@ -939,6 +945,7 @@ export class State {
   /** The timer that updates the policies of pending queues, streams and exchanges. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)
   readonly users = new Users()
+  readonly usage = new Usage()
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()

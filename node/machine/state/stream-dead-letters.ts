@@ -1,6 +1,8 @@
 /** The dead letters that wait for the leader to copy them into streams (apply/dead-letter-copy.ts). */
+
 import type { MessageRange } from '../backlog/order-key.ts'
 import { SortedMessages } from '../backlog/sorted-messages.ts'
+import { Subtotal } from '../base/tally.ts'
 
 interface Waiting<Stream> {
   readonly stream: Stream
@@ -10,6 +12,8 @@ interface Waiting<Stream> {
    * late DeleteMessage finds them here.
    */
   readonly bySourceId: Map<string, MessageRange>
+  /** What the dead letters count toward the quota `diskBytes`. Undefined while none has counted. */
+  charges?: Subtotal
 }
 
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
@@ -40,6 +44,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     const sourceId = range.metadata?.source?.id
     if (sourceId) waiting.bySourceId.set(sourceId, range)
     this.#count += range.count
+    countCharges(waiting, range, 1)
   }
 
   /** Takes the oldest dead letter that waits for the stream with this id. There must be one. */
@@ -61,7 +66,9 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   }
 
   #removed(id: number, range: MessageRange): MessageRange {
-    const { messages, bySourceId } = this.#lists.get(id)!
+    const waiting = this.#lists.get(id)!
+    const { messages, bySourceId } = waiting
+    countCharges(waiting, range, -1)
     bySourceId.delete(range.metadata?.source?.id ?? '')
     if (messages.length === 0) this.#lists.delete(id)
     this.#count--
@@ -70,6 +77,14 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
 
   clear(id: number): void {
     this.#count -= this.#lists.get(id)?.messages.length ?? 0
+    this.#lists.get(id)?.charges?.clear()
     this.#lists.delete(id)
   }
+}
+
+function countCharges(waiting: Waiting<unknown>, { metadata, count }: MessageRange, change: 1 | -1): void {
+  const charge = metadata?.charge
+  if (charge === undefined) return
+  waiting.charges ??= new Subtotal(charge.total)
+  waiting.charges.add(charge.payer, change * count * charge.bytes)
 }

@@ -6,9 +6,11 @@
  * A new message is pending until `settle` makes it the last message of its key. A message stays pending only while it
  * waits for an open Kafka transaction.
  */
+
 import { Deque } from '../../../wire/collections/deque.ts'
 import { Heap } from '../base/heap.ts'
 import { OffsetList, type OffsetRow } from './offset-list.ts'
+import type { ValueCharges } from './value-charges.ts'
 
 export interface CompactedMessage {
   readonly offset: number
@@ -28,6 +30,8 @@ export interface CompactedMessage {
   readonly timestampMs: number
   /** When the message expires, in machine time. Infinity if it has no TTL. */
   readonly expiresMs: number
+  /** The user toward whose quotas the value counts while it is current. Most rows lack the field, to save memory. */
+  payer?: string | undefined
 }
 
 /**
@@ -65,6 +69,8 @@ export class CompactedMessages {
    * dropped later.
    */
   first = 0
+  /** It must be set before a message with a payer is added. */
+  charges: ValueCharges | undefined
   /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
   /**
@@ -158,6 +164,9 @@ export class CompactedMessages {
     this.#pending.push(row)
     this.#bytes += bytes
     this.#valueBytes += bytes
+    if (message.payer === undefined) return
+    row.payer = message.payer
+    this.charges!.count(row.payer, bytes, 1)
   }
 
   /**
@@ -166,7 +175,7 @@ export class CompactedMessages {
    */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
-    if (isAborted || row.isTombstone) this.#valueBytes -= row.bytes
+    if (isAborted || row.isTombstone) this.#uncountBytes(row)
     if (isAborted) return this.#remove(row)
     const previous = this.#byKey.get(row.key)
     if (previous === undefined) this.#characters += row.key.length
@@ -204,7 +213,12 @@ export class CompactedMessages {
   #uncount(row: CompactedRow): void {
     if (row.isTombstone) return this.#tombstones.remove(row)
     this.expiring.remove(row)
-    this.#valueBytes -= row.bytes
+    this.#uncountBytes(row)
     this.#valueCharacters -= row.key.length
+  }
+
+  #uncountBytes({ bytes, payer }: CompactedRow): void {
+    this.#valueBytes -= bytes
+    if (payer !== undefined) this.charges!.count(payer, bytes, -1)
   }
 }

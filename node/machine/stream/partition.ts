@@ -6,9 +6,11 @@
  * Because of Kafka transactions, a partition has several end offsets. All protocols get them from this class: `stable`,
  * `readableEnd` and `confirmedEnd`, and `countFrom` for the lag.
  */
+
 import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import type { StreamSegment } from '../base/segment.ts'
+import type { PartitionCharges } from './charges.ts'
 import type { CompactedMessages } from './compacted.ts'
 import { ConfirmedIds, higherId } from './confirmed-ids.ts'
 import { idAt } from './envelope.ts'
@@ -65,6 +67,8 @@ export class Partition {
    * `first`, because a group that skips deleted messages has not missed them.
    */
   erased: OffsetSet | undefined
+  /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
+  charges: PartitionCharges | undefined
   /** The offsets of open and aborted Kafka transactions. Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
@@ -443,6 +447,7 @@ export class Partition {
     if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)
     this.#dropRangesBelow(first)
     this.forgetAborted(first)
+    this.charges?.releaseBelow(first)
     const { erased } = this
     const excess = erased === undefined ? 0 : spanAfter(erased.spans, first) - ERASED_SPANS_KEPT
     if (excess > 0) erased!.pass(erased!.spans[excess - 1]![0])

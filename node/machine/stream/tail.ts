@@ -41,6 +41,8 @@ export interface LoggedRange {
   readonly count: number
   readonly bytes: number
   readonly envelope: Envelope
+  /** The user toward whose quotas the messages count. Absent for most ranges, and in the ranges of a tail. */
+  readonly payer?: string
 }
 
 /** The marker that ends a Kafka transaction. A marker occupies one offset, and has no message. */

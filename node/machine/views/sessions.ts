@@ -4,7 +4,7 @@ import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
 import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
-import { usageOf } from '../state/quotas.ts'
+import { quotasInUse, usageOf } from '../state/quotas.ts'
 import { currentAttachment } from '../state/state.ts'
 import { View } from './view.ts'
 
@@ -67,6 +67,8 @@ export class UsersView extends View {
   readonly hasStream = this.query(({ streams }, name: string) => streams.has(name))
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
+  /** The quotas that are set, of all users, with their current usage. */
+  readonly quotas = this.query(quotasInUse)
 
   get count(): number {
     return this.state.users.size

@@ -335,6 +335,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => state.protocolBytes++,
     ({ queue }) => Object.assign(queue, { settings: { protocol: { name: 'a', values: { a: 'a'.repeat(2000) } } } }),
   ],
+  50: [({ state }) => state.usage.diskBytes.add('ann', 1), ({ state }) => state.usage.cluster.keys++],
 }
 
 it('no invariant is broken by a state that the machine made', () => {

@@ -40,6 +40,7 @@ import { defaults, limits } from '../../../wire/limits.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { phaseViolations, totalViolations } from './kafka.ts'
 import { keyspaceViolations } from './redis.ts'
+import { usageViolations } from './usage.ts'
 
 interface Invariant {
   readonly number: number
@@ -804,6 +805,11 @@ export const invariants: readonly Invariant[] = [
       const counted = protocolBytes + exchanges.protocolBytes
       if (bytes !== counted || bytes > limits.protocolBytesMax) yield `${counted} bytes, not ${bytes}`
     },
+  },
+  {
+    number: 50,
+    sentence: "the usage of each quota, and of the stores' limits, is the sum of what the state holds",
+    violations: (state) => usageViolations(state, consumersOf(state)),
   },
 ]
 

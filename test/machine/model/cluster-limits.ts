@@ -1,8 +1,10 @@
 /** The limits that operators set, in the reference model. It knows those that small random logs can reach. */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { sumOf } from './capacity.ts'
 import { ANY_TEXT, type ModelState } from './state.ts'
+import { countedBy } from './stream-keys.ts'
 
 type Rejection = Omit<OutcomeNotice, 'sequence'>
 
@@ -11,6 +13,8 @@ export function limitUsageOf({ queues, streams, consumerGroups }: ModelState) {
     queues: queues.length,
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
     consumerGroups: consumerGroups.length,
+    storeKeys: sumOf(streams.map((each) => countedBy(each).keys)),
+    storeBytes: sumOf(streams.map((each) => countedBy(each).storeBytes)),
   }
 }
 

@@ -275,6 +275,11 @@ function commit(
   if (offsets.length === 0) return undefined
   if (known === undefined && (excessOfCluster(model, 'consumerGroups') ?? excessOf(model, session.user, 'queues')))
     return 'LimitExceeded'
+  const places = new Set(
+    [...(known?.offsets ?? []), ...offsets].map(({ stream, partition }) => `${stream} ${partition}`),
+  )
+  const added = places.size - (known?.offsets.length ?? 0)
+  if (added > 0 && excessOf(model, known?.creator ?? session.user, 'committedOffsets', added)) return 'LimitExceeded'
   const group = known ?? create(model, session, command.group)
   group.retentionMs = without(group, offsets).length > 0 ? Math.max(group.retentionMs, retentionMs) : retentionMs
   for (const offset of offsets) group.offsets = [...without(group, [offset]), offset]

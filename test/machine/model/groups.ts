@@ -12,6 +12,7 @@ import { suspendBindings } from './exchanges.ts'
 import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { hostOf } from './namespaces.ts'
 import { type CommandResult, configure, purge } from './queues.ts'
+import { chargeOf } from './quotas.ts'
 import { isSuspect, nextOf } from './round-robin.ts'
 import { join } from './settlement.ts'
 import { drop } from './single-messages.ts'
@@ -66,6 +67,8 @@ export function declareGroup(
   if (rejection !== undefined) return rejection
   const queue = model.queueNamed(name)!
   queue.group ??= { queue, stream, offsets, match: [], revision: 0, missed: 0, turn: 0, held: [0, 0] }
+  // A policy that matched the new queue does not apply to a group.
+  model.noteChange(queue)
   suspendBindings(model, queue)
   const patterns = [...new Set(match ?? queue.group.match)].sort()
   if (patterns.join() !== queue.group.match.join()) queue.group.revision++
@@ -212,7 +215,8 @@ function take(model: ModelState, group: ModelGroup, messages: readonly LoggedMes
     const { destination, attributes } = envelopeOf(message)
     const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
     const { index, position } = message
-    join(model, { index, position, ...attributes, sent, bytes: 0, deaths: [], isDead: false }, queue, undefined)
+    const charge = chargeOf(model, queue.creator, Math.ceil(bytes / messages.length))
+    join(model, { index, position, ...attributes, sent, charge, bytes: 0, deaths: [], isDead: false }, queue, undefined)
     model.totals.joined++
   }
 }

@@ -27,7 +27,7 @@ import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
-import { excessOf } from './quotas.ts'
+import { chargeOf, excessOf, MessageJudge, payerOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
@@ -43,7 +43,7 @@ import {
   ModelState,
   type ModelStream,
 } from './state.ts'
-import { expiriesOf, KeyJudge } from './stream-keys.ts'
+import { expiriesOf } from './stream-keys.ts'
 import { dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
@@ -211,6 +211,8 @@ export class Model extends ModelState {
   needsOwnEntry(frame: TestFrame): boolean {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
+    // The use of a quota depends on what earlier frames have made the machine drop.
+    if (this.payerOfFrame(frame) !== undefined) return true
     // The model learns only after an entry which messages the retention has removed.
     const command = frame.kind === 'control' ? frame.command : undefined
     if (frame.kind === 'feed' || command?.type === 'declareGroup' || command?.type === 'seekGroup')
@@ -227,6 +229,13 @@ export class Model extends ModelState {
       frame.kind === 'publish' ? frame.topics : frame.kind === 'fire' ? [frame.message?.destination ?? 'none'] : []
     if (this.machineVersion < 4) return false
     return topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => rejects(overflowOf(this, queue)))
+  }
+
+  private payerOfFrame(frame: TestFrame): string | undefined {
+    if (frame.kind === 'publish') return payerOf(this, this.sessions.find(({ id }) => id === frame.session)?.user)
+    const name = frame.kind === 'control' && frame.command.type === 'runSchedule' ? frame.command.schedule : undefined
+    const id = frame.kind === 'fire' ? frame.session : undefined
+    return payerOf(this, this.schedules.find((each) => each.id === id || each.definition.schedule === name)?.owner)
   }
 
   /** The next timed event. */
@@ -311,7 +320,8 @@ export class Model extends ModelState {
   }
 
   private fire(frame: Extract<TestFrame, { kind: 'fire' }>): void {
-    fire(this, frame, (queues, { definition: { ttlMs } }) => {
+    fire(this, frame, (queues, { definition: { ttlMs }, owner }) => {
+      this.publisher = owner
       const { destination, attributes, bytes } = frame.message!
       this.route(queues, destination, this.frame * 2 ** 20, { ...attributes, ttlMs }, bytes.length, bytes.length)
       this.storeInStreams(frame.session, destination, this.frame * 2 ** 20, attributes ?? {}, bytes.length)
@@ -348,6 +358,7 @@ export class Model extends ModelState {
 
   private publish(session: ModelSession, to: Attachment, frame: PublishFrame): void {
     const { sequence: first, topics, kind } = frame
+    this.publisher = session.user
     if (first > session.lastSequence + 1) {
       this.expected.push({ type: 'gap', to, expected: session.lastSequence + 1 })
       return
@@ -393,7 +404,12 @@ export class Model extends ModelState {
     const bytes = bytesOf(frame, i)
     const { length } = messageOf(frame, i)
     if (!this.isTransacting || this.formerOf(topic, attributes) === undefined) this.share(session, topic)
-    const rejection = this.rejectionOf(session, frame, i, this.isTransacting ? undefined : new KeyJudge())
+    const rejection = this.rejectionOf(
+      session,
+      frame,
+      i,
+      this.isTransacting ? undefined : new MessageJudge(this, session.user),
+    )
     const known = this.formerOf(topic, attributes)
     const isOwn = this.isTransacting && known?.session === session.id && known.sequence >= frame.sequence
     const former = isOwn && this.deduplicates(topic) ? undefined : known
@@ -478,7 +494,7 @@ export class Model extends ModelState {
   private firstRejection(session: ModelSession, frame: PublishFrame): CommandResult | undefined {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
-    const keys = new KeyJudge()
+    const keys = new MessageJudge(this, session.user)
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, attributes)
@@ -543,7 +559,7 @@ export class Model extends ModelState {
     session: ModelSession,
     frame: PublishFrame,
     i: number,
-    keys: KeyJudge | undefined,
+    keys: MessageJudge | undefined,
     ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
   ): CommandResult | undefined {
     const [topic, bytes] = [frame.topics[i]!, bytesOf(frame, i)]
@@ -563,7 +579,14 @@ export class Model extends ModelState {
     const [streams, envelope] = [this.streamsOf(topic, attributes), envelopeText(topic, attributes)]
     const excess =
       (isNewId ? excessOf(this, session.user, 'dedupIds') : undefined) ??
-      keys?.rejectionOf(streams, envelope, messageOf(frame, i).length, attributes, this.isLater(attributes))
+      keys?.rejectionOf(
+        queues.length,
+        streams,
+        envelope,
+        messageOf(frame, i).length,
+        attributes,
+        this.isLater(attributes),
+      )
     if (excess !== undefined) return excess
     const mustWait = !this.isLater(attributes) && queues.some((each) => isFull(this, each, bytes, ahead?.get(each)))
     return mustWait ? { code: 'QueueFull', message: ANY_TEXT } : undefined
@@ -601,7 +624,13 @@ export class Model extends ModelState {
   ): void {
     const envelope = envelopeText(topic, attributes)
     for (const stream of this.streamsOf(topic, attributes)) {
-      storeIn(this, stream, sender, { index: this.index, position, bytes, envelope }, attributes)
+      storeIn(
+        this,
+        stream,
+        sender,
+        { index: this.index, position, bytes, envelope, payer: payerOf(this, this.publisher) },
+        attributes,
+      )
     }
   }
 
@@ -625,7 +654,7 @@ export class Model extends ModelState {
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue
-      sendDeadLetter(this, this.messageFor(queue, topic, position, attributes, bytes, true), 'length')
+      sendDeadLetter(this, this.messageFor(queue, topic, position, attributes, bytes, length, true), 'length')
     }
   }
 
@@ -640,7 +669,7 @@ export class Model extends ModelState {
   ): void {
     const { delayMs, deliverAtMs = 0, ttlMs } = attributes
     for (const queue of queues) {
-      const message = this.messageFor(queue, topic, position, attributes, bytes)
+      const message = this.messageFor(queue, topic, position, attributes, bytes, length)
       this.totals.routedCopies++
       if (this.machineVersion >= 5 && !this.limitsBytes()) {
         queue.unsized = [...(this.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []), length]
@@ -665,6 +694,7 @@ export class Model extends ModelState {
     position: number,
     { key, priority }: MessageAttributes,
     bytes: number,
+    length: number,
     isRefused = false,
   ) {
     const isWeighed =
@@ -674,7 +704,15 @@ export class Model extends ModelState {
     const route = this.settingOf(queue, 'deadLetter')
     const sent = rememberedBy(this, route, topic, bytes)
     const what = { key, priority, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
-    return { index: this.index, position, queue, ...what, deaths: [], isDead: false }
+    return {
+      index: this.index,
+      position,
+      queue,
+      ...what,
+      charge: chargeOf(this, this.publisher, length),
+      deaths: [],
+      isDead: false,
+    }
   }
 
   private settle(session: ModelSession, to: Attachment, { tag, items }: SettleFrame): void {

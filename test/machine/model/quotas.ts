@@ -1,9 +1,104 @@
 /** Quotas in the reference model: a user's usage is recounted for each check. */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
-import { sumOf } from './capacity.ts'
-import { ANY_TEXT, type ModelState, type ModelStream } from './state.ts'
+import { roundedBytes, sumOf } from './capacity.ts'
+import { ANY_TEXT, type ModelCharge, type ModelState, type ModelStream } from './state.ts'
+import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
+
+const OVERHEAD = 64
+const exceeded = { code: 'LimitExceeded', message: ANY_TEXT } as const
+
+function quotasOf(model: ModelState, user: string | undefined) {
+  return model.users.find(({ name }) => name === user)?.quotas ?? {}
+}
+
+export function paysForDisk(model: ModelState, user: string | undefined): boolean {
+  return quotasOf(model, user).diskBytes !== undefined
+}
+
+/** The user, if its messages and values are attributed to it. */
+export function payerOf(model: ModelState, user: string | undefined): string | undefined {
+  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$/.test(name))
+    ? user
+    : undefined
+}
+
+export function chargeOf(model: ModelState, user: string | undefined, size: number): ModelCharge | undefined {
+  return paysForDisk(model, user) ? { payer: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
+}
+
+/** No log is long enough for the machine to sum several appends to a stream in one span. */
+function diskBytesOf({ messages, streams }: ModelState, user: string): number {
+  const charges = [...messages, ...streams.flatMap(({ deadCharges = [] }) => deadCharges)].map(({ charge }) => charge)
+  const logged = streams.flatMap((stream) => [
+    ...stream.delayed.map(({ message }) => message),
+    ...(isStore(stream)
+      ? [...lastsOf(stream).values()].map(({ offset, bytes }) => ({
+          ...stream.partitions[0]!.messages[offset]!,
+          bytes,
+        }))
+      : stream.partitions.flatMap(({ messages, first }) => messages.slice(first))),
+  ])
+  return (
+    sumOf(charges.map((charge) => (charge?.payer === user ? charge.bytes : 0))) +
+    sumOf(logged.map(({ payer, bytes }) => (payer === user ? bytes + OVERHEAD : 0)))
+  )
+}
+
+/** Judges the messages of one user by the limits of keys and by quotas, each as if those that have passed were stored. */
+export class MessageJudge {
+  readonly #model: ModelState
+  readonly #user: string
+  readonly #keys = new KeyJudge()
+  readonly #planned = new Map<string, number>()
+
+  constructor(model: ModelState, user: string) {
+    this.#model = model
+    this.#user = user
+  }
+
+  rejectionOf(
+    queues: number,
+    streams: readonly ModelStream[],
+    envelope: string,
+    size: number,
+    attributes: MessageAttributes,
+    isLater: boolean,
+  ) {
+    const rejection = this.#keys.rejectionOf(streams, envelope, size, attributes, isLater)
+    if (rejection !== undefined) return rejection
+    let disk =
+      queues * roundedBytes(size + OVERHEAD) + streams.filter((each) => !isStore(each)).length * (size + OVERHEAD)
+    for (const { store, replaced, bytes } of this.#keys.writes) {
+      const [keys, growth] = [
+        Number(bytes !== undefined) - Number(replaced !== undefined),
+        (bytes ?? 0) - (replaced?.bytes ?? 0),
+      ]
+      if (store.unreserved?.includes('maxKeys')) {
+        const inAll = this.#plan('cluster', keys)
+        if ((keys > 0 && exceedsStoreKeys(this.#model, inAll)) || this.#exceeds(store.creator, 'keys', keys))
+          return exceeded
+      }
+      if (store.unreserved?.includes('maxBytes') && this.#exceeds(store.creator, 'storeBytes', growth)) return exceeded
+      // A message that is not stored yet is an earlier one of this transaction.
+      const { payer } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { payer: this.#user }
+      if (bytes !== undefined) disk += bytes + OVERHEAD
+      if (replaced !== undefined && payer === this.#user) disk -= replaced.bytes + OVERHEAD
+    }
+    return this.#exceeds(this.#user, 'diskBytes', disk) ? exceeded : undefined
+  }
+
+  #plan(name: string, more: number): number {
+    return this.#planned.set(name, (this.#planned.get(name) ?? 0) + more).get(name)!
+  }
+
+  #exceeds(user: string, quota: Quota, more: number): boolean {
+    const planned = this.#plan(`${quota} ${user}`, more)
+    return more > 0 && excessOf(this.#model, user, quota, planned) !== undefined
+  }
+}
 
 export function usageOf(model: ModelState, user: string): QuotaUsage {
   // An id counts to the end of the second in which its time is over, and no longer than its queue or stream is there.
@@ -19,9 +114,17 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     dedupIds: ids.length,
     connections: model.sessions.filter((each) => each.user === user && each.to !== undefined).length,
     schedules: model.schedules.filter(({ owner }) => owner === user).length,
-    keys: sumOf(streams.map(({ maxKeys }) => maxKeys)),
-    storeBytes: sumOf(streams.map(({ maxBytes }) => maxBytes)),
+    keys: sumOf(streams.map((each) => countedBy(each).keys)),
+    storeBytes: sumOf(streams.map((each) => countedBy(each).storeBytes)),
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
+    diskBytes: diskBytesOf(model, user),
+    streamBindings: sumOf(streams.map(({ patterns }) => patterns.size)),
+    committedOffsets: sumOf(
+      model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
+    ),
+    // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
+    ...{ compactedKeys: 0, compactedBytes: 0, producers: 0 },
+    ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
   }
 }
 
@@ -32,8 +135,8 @@ export function excessOf(
   quota: Quota,
   count = 1,
 ): Omit<OutcomeNotice, 'sequence'> | undefined {
-  const most = model.users.find(({ name }) => name === user)?.quotas[quota] ?? Number.POSITIVE_INFINITY
-  return usageOf(model, user)[quota] + count > most ? { code: 'LimitExceeded', message: ANY_TEXT } : undefined
+  const most = quotasOf(model, user)[quota]
+  return most !== undefined && usageOf(model, user)[quota] + count > most ? { ...exceeded } : undefined
 }
 
 /** The rejection if the user cannot give a stream these limits. Its creator needs room for the increase, others for all. */
@@ -41,12 +144,16 @@ export function excessOfStream(
   model: ModelState,
   user: string,
   known: ModelStream | undefined,
-  wanted: { readonly maxKeys: number; readonly maxBytes: number; readonly partitions: number },
+  wanted: Pick<ModelStream, 'maxKeys' | 'maxBytes' | 'unreserved'> & { readonly partitions: number },
 ): Omit<OutcomeNotice, 'sequence'> | undefined {
   const creator = known?.creator ?? user
   const changes = [
-    ['keys', known?.maxKeys ?? 0, wanted.maxKeys],
-    ['storeBytes', known?.maxBytes ?? 0, wanted.maxBytes],
+    ['keys', known ? countedBy(known).keys : 0, wanted.unreserved?.includes('maxKeys') ? 0 : wanted.maxKeys],
+    [
+      'storeBytes',
+      known ? countedBy(known).storeBytes : 0,
+      wanted.unreserved?.includes('maxBytes') ? 0 : wanted.maxBytes,
+    ],
     ['partitions', known?.partitions.length ?? 0, wanted.partitions],
   ] as const
   return changes

@@ -5,10 +5,9 @@ import { isFull } from './capacity.ts'
 import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
-import { excessOf } from './quotas.ts'
+import { excessOf, MessageJudge } from './quotas.ts'
 import { has } from './rights.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSchedule, type ModelSession, type ModelState } from './state.ts'
-import { KeyJudge } from './stream-keys.ts'
 import { envelopeText } from './streams.ts'
 
 type Command = Extract<ControlCommand, { readonly type: `${string}Schedule` }>
@@ -34,11 +33,12 @@ export function queuesOfSchedule(model: ModelState, schedule: Sender): ModelQueu
   return queues.length + streamsReached(model, destination).length === 0 ? 'Unroutable' : queues
 }
 
-/** Whether a run of this size would exceed the limits of a stream that keeps its keys. */
-function exceedsKeys(model: ModelState, { definition: { topic, schedule: key } }: Sender, bytes: number): boolean {
-  if (topic === undefined) return false
-  const streams = streamsReached(model, { exchange: 'amq.topic', keys: [topic] })
-  return new KeyJudge().rejectionOf(streams, envelopeText(topic, { key }), bytes, {}, false) !== undefined
+/** Whether a run of this size would exceed the limits of a stream that keeps its keys, or a quota. */
+function exceedsKeys(model: ModelState, schedule: Sender, bytes: number): boolean {
+  const { topic, schedule: key } = schedule.definition
+  const streams = topic === undefined ? [] : streamsReached(model, { exchange: 'amq.topic', keys: [topic] })
+  const [queues, envelope] = [queuesOfSchedule(model, schedule).length, envelopeText(topic ?? '', { key })]
+  return new MessageJudge(model, schedule.owner).rejectionOf(queues, streams, envelope, bytes, {}, false) !== undefined
 }
 
 export function applyScheduleCommand(

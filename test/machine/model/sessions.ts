@@ -6,7 +6,7 @@ import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { excessOf } from './quotas.ts'
-import { requeue } from './settlement.ts'
+import { expire, requeue } from './settlement.ts'
 import type { ModelSession, ModelState } from './state.ts'
 
 type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
@@ -218,5 +218,11 @@ export function close(model: ModelState, session: ModelSession, reason: 'closed'
   model.listeners = model.listeners.filter((each) => each.session !== session)
   const why = () => (reason === 'expired' ? 'clientCrashed' : 'returned')
   for (const consumer of model.consumers.filter((each) => each.session === session)) endConsumer(model, consumer, why)
-  for (const queue of model.queues.filter((each) => each.owner === session)) deleteQueue(model, queue)
+  for (const queue of model.queues.filter((each) => each.owner === session)) {
+    // The queues of an expired session are deleted after the other timers of that instant have run.
+    for (const message of reason === 'expired' ? model.waitingIn(queue, 'ready') : []) {
+      if (model.expiryOf(message) <= model.timeMs) expire(model, message)
+    }
+    deleteQueue(model, queue)
+  }
 }

@@ -199,6 +199,7 @@ export function sendDeadLetter(
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
     stream.deadLetters = (stream.deadLetters ?? 0) + 1
+    stream.deadCharges = [...(stream.deadCharges ?? []), { charge: message.charge, source: source?.message }]
     if (source !== undefined) stream.sources = (stream.sources ?? new Set()).add(source.message)
   }
   // The attempt that a failure ends is counted already.
@@ -249,13 +250,24 @@ type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMe
 /** The fields that a message keeps in every queue. */
 type Portable = Pick<
   ModelMessage,
-  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail' | 'source' | 'movedFrom'
+  | 'index'
+  | 'position'
+  | 'key'
+  | 'priority'
+  | 'sent'
+  | 'bytes'
+  | 'deaths'
+  | 'isDead'
+  | 'trail'
+  | 'source'
+  | 'movedFrom'
+  | 'charge'
 >
 
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source, movedFrom }: Portable,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source, movedFrom, charge }: Portable,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
@@ -271,6 +283,7 @@ export function join(
     trail,
     movedFrom,
     source,
+    charge,
     enqueuedAt: model.index,
     enqueuedMs: model.timeMs,
     state: { is: 'ready' } as const,

@@ -68,12 +68,19 @@ export interface ModelMessage {
   readonly trail?: ModelTrail | undefined
   /** The queue in which it began, if it left that queue by a move. */
   readonly movedFrom?: string | undefined
+  readonly charge?: ModelCharge | undefined
   state:
     | { readonly is: 'ready' }
     | { readonly is: 'delayed'; readonly untilMs: number }
     | PendingState
     | ScheduledState
     | OpenState
+}
+
+/** What a message in a queue counts toward the quota `diskBytes`. */
+export interface ModelCharge {
+  readonly payer: string
+  readonly bytes: number
 }
 
 export interface ModelTrail {
@@ -365,6 +372,8 @@ export interface LoggedMessage {
   readonly isTombstone?: boolean
   /** It deletes a key that has no value, so it only uses up an offset. */
   readonly isNeedless?: boolean
+  /** The user toward whose quotas it counts. */
+  readonly payer?: string | undefined
 }
 
 export interface ModelPartition {
@@ -387,6 +396,8 @@ export interface ModelStream {
   deadLetters?: number | undefined
   /** The messages that some of them were when they failed in a take. */
   sources?: Set<ModelMessage>
+  /** The charges of those dead letters. */
+  deadCharges?: { readonly charge: ModelCharge | undefined; readonly source: ModelMessage | undefined }[]
   readonly id: number
   readonly epoch: number
   readonly name: string
@@ -397,6 +408,8 @@ export interface ModelStream {
   /** 0: it keeps no keys, or is no store. */
   maxKeys: number
   maxBytes: number
+  /** The limits of a store that it has not reserved. */
+  unreserved?: readonly ('maxKeys' | 'maxBytes')[]
   readonly patterns: Set<string>
   readonly partitions: ModelPartition[]
   /** In the order of the log. */
@@ -447,6 +460,8 @@ export class ModelState {
   /** Sessions by the boot and nonce that opened them. The logs are far too short for one to be forgotten. */
   readonly openings = new Map<string, number>()
   users: ModelUser[] = []
+  /** The user who publishes the messages of the current frame. */
+  publisher = ''
   sessions: ModelSession[] = []
   queues: ModelQueue[] = []
   streams: ModelStream[] = []

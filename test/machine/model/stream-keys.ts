@@ -42,8 +42,31 @@ export function keyLimitsOf(model: ModelState, known: ModelStream | undefined, g
     maxKeys: Math.max(had.maxKeys, maxKeys ?? (had.maxKeys || 100_000)),
     maxBytes: latest ? Math.max(had.maxBytes, maxBytes ?? (had.maxBytes || 2 ** 26)) : 0,
   }
-  const others = sumOf(model.streams.map((each) => each.maxKeys)) - had.maxKeys
-  return others + wanted.maxKeys > 2_000_000 ? full : wanted
+  const mayBeUnreserved = known === undefined ? (['maxKeys', 'maxBytes'] as const) : (known.unreserved ?? [])
+  const unreserved =
+    latest && model.machineVersion >= 6 ? mayBeUnreserved.filter((name) => (given[name] ?? 0) <= had[name]) : []
+  const added = unreserved.includes('maxKeys') ? 0 : wanted.maxKeys - (known ? countedBy(known).keys : 0)
+  return exceedsStoreKeys(model, added) ? full : { ...wanted, unreserved }
+}
+
+export function exceedsStoreKeys(model: ModelState, more: number): boolean {
+  return more > 0 && sumOf(model.streams.map((each) => countedBy(each).keys)) + more > 2_000_000
+}
+
+/** What the stream has reserved, or else what it holds. */
+export function countedBy(stream: ModelStream): { readonly keys: number; readonly storeBytes: number } {
+  const { maxKeys, maxBytes, unreserved = [], delayed } = stream
+  const sizes =
+    unreserved.length === 0
+      ? []
+      : [
+          ...[...lastsOf(stream).values()].map(({ bytes }) => bytes),
+          ...delayed.map(({ message }) => message.bytes + keyIn(stream, message.envelope)!.length),
+        ]
+  return {
+    keys: unreserved.includes('maxKeys') ? sizes.length : maxKeys,
+    storeBytes: unreserved.includes('maxBytes') ? sumOf(sizes) : maxBytes,
+  }
 }
 
 /** In a store, the topic stands for a missing key. */
@@ -73,6 +96,8 @@ export function expiriesOf({ streams }: ModelState): number[] {
 /** Judges messages one after the other, each as if those that have passed were stored. */
 export class KeyJudge {
   readonly #seen = new Map<ModelStream, { lasts: Lasts; next: number; delayed: number[] }>()
+  /** What the last message that has passed does in each store. `bytes` is undefined if it deletes its key. */
+  writes: { store: ModelStream; replaced: ReturnType<Lasts['get']>; bytes: number | undefined }[] = []
 
   rejectionOf(
     streams: readonly ModelStream[],
@@ -81,6 +106,7 @@ export class KeyJudge {
     attributes: MessageAttributes,
     isLater: boolean,
   ): CommandResult | undefined {
+    this.writes = []
     const isNamed = ({ name }: ModelStream) => Number(name === attributes.stream)
     for (const stream of streams.filter(({ maxKeys }) => maxKeys > 0).sort((a, b) => isNamed(b) - isNamed(a))) {
       const seen = this.#seen.get(stream) ?? {
@@ -108,6 +134,13 @@ export class KeyJudge {
       const promised = bytesOf(after) + sumOf(seen.delayed)
       const grows = (isLater ? promised : bytesOf(after)) > bytesOf(seen.lasts)
       if (isStore(stream) && grows && promised > stream.maxBytes) return full
+      if (isStore(stream)) {
+        this.writes.push({
+          store: stream,
+          replaced: isLater ? undefined : seen.lasts.get(key!),
+          bytes: after.get(key!)?.bytes,
+        })
+      }
       if (!isLater) this.#seen.set(stream, { ...seen, lasts: after, next: seen.next + 1 })
       else if (key !== undefined) this.#seen.set(stream, { ...seen, delayed: [...seen.delayed, bytes + key.length] })
     }

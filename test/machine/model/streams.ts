@@ -11,7 +11,7 @@ import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
-import { excessOf, excessOfStream } from './quotas.ts'
+import { excessOf, excessOfStream, paysForDisk } from './quotas.ts'
 import { has } from './rights.ts'
 import {
   ANY_TEXT,
@@ -83,7 +83,9 @@ export function applyStreamCommand(
       retain(model, stream, 0)
       return undefined
     case 'bindStream': {
-      const rejection = rejectionOfPattern(model, session, command.pattern)
+      const rejection =
+        rejectionOfPattern(model, session, command.pattern) ??
+        excessOfBindings(model, stream.creator, stream, [command.pattern])
       if (rejection === undefined) stream.patterns.add(command.pattern)
       if (rejection === undefined && command.pattern === stream.name) stream.origin?.unchosen.delete('binding')
       return rejection
@@ -113,7 +115,8 @@ function declare(
     shareRetention(model, known, retention, caller.names, !known.config && Boolean(command.config))
     known.config ||= command.config
     const binds = bind.includes(name) && known.origin!.unchosen.has('binding')
-    if (binds && has(model, session, 'subscribe', name)) known.patterns.add(name)
+    if (binds && has(model, session, 'subscribe', name) && !excessOfBindings(model, known.creator, known, [name]))
+      known.patterns.add(name)
     retain(model, known, 0)
     return undefined
   }
@@ -123,6 +126,7 @@ function declare(
   const keyLimits = keyLimitsOf(model, known, command)
   const rejection =
     bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
+    excessOfBindings(model, known?.creator ?? session.user, known, bind) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
     ('code' in keyLimits
       ? keyLimits
@@ -163,6 +167,16 @@ function declare(
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (const pattern of bind) stream.patterns.add(pattern)
   return undefined
+}
+
+function excessOfBindings(
+  model: ModelState,
+  user: string,
+  known: ModelStream | undefined,
+  patterns: readonly string[],
+) {
+  const added = new Set(patterns.filter((pattern) => !known?.patterns.has(pattern))).size
+  return added > 0 ? excessOf(model, user, 'streamBindings', added) : undefined
 }
 
 function hasMessages(stream: ModelStream): boolean {
@@ -238,7 +252,8 @@ export function storeIn(
 }
 
 function append(model: ModelState, stream: ModelStream, partition: ModelPartition, message: LoggedMessage): void {
-  partition.messages.push({ ...message, timeMs: model.timeMs, wallMs: model.wallMs })
+  const payer = isStore(stream) || paysForDisk(model, message.payer) ? message.payer : undefined
+  partition.messages.push({ ...message, payer, timeMs: model.timeMs, wallMs: model.wallMs })
   model.changedStreams.add(stream)
   retain(model, stream, AGE_SLACK_MS)
 }

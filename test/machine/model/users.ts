@@ -303,6 +303,7 @@ export function setUser(
 ): CommandResult | undefined {
   const { accessKeys = {}, denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
+  if (model.machineVersion < 6 && Object.keys(quotas).some((quota) => /^(disk|stream|compacted|redis|committed|producers)/.test(quota))) return rejected('Validation')
   if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')
   const isHash =
     password === undefined ||

@@ -8,7 +8,7 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { detachedActions, Unsettled } from '../../../wire/model/detached.ts'
 import { patternPermissions, plainPermissions } from '../../../wire/model/permissions.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
-import { quotaNouns } from '../../../wire/model/quotas.ts'
+import { QUOTAS, quotaNouns } from '../../../wire/model/quotas.ts'
 import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
@@ -181,7 +181,11 @@ export class Coverage {
     ...Object.keys(streamStates),
     ...Object.keys(groupStates),
     ...texts('a stream got a message with', STREAM_SOURCES),
-    ...texts('a rejection by the quota for', Object.values(quotaNouns)),
+    // The model knows neither Redis nor Kafka's producers. quotas/random.test.ts reaches their quotas.
+    ...texts(
+      'a rejection by the quota for',
+      QUOTAS.filter((quota) => !/^(redis|compacted|producers)/.test(quota)).map((quota) => quotaNouns[quota]),
+    ),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
     ...texts('a receipt with the problem', Object.values(Unsettled)),
     ...EFFECTS.map((effect) => `effect ${effect}`),

@@ -45,7 +45,12 @@ export const detachedRows: Rows<DetachedCommand> = {
 
 /** Rarely with a part of another receipt. */
 function settlementOf({ random, model }: Draw, receipt: Receipt): DetachedSettlement {
-  const { queue, consumer, message } = random.pick(model.receipts) ?? UNKNOWN
+  const { queue, consumer, message: other } = random.pick(model.receipts) ?? UNKNOWN
+  // The handle of a copy in another queue also finds the copy in this one, which the model does not know.
+  const isCopied = model.messages.some(
+    (each) => each.index === other.index && each.position === other.position && each.queue.id === receipt.queue,
+  )
+  const message = isCopied && queue !== receipt.queue ? receipt.message : other
   const [delivery, attempt] = [receipt.delivery + 1, receipt.attempt + 1]
   const attached = { consumer: random.pick(model.consumers)?.id ?? 5 }
   return withoutUndefined({

@@ -152,6 +152,22 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
+    reaches: /^a rejection by the quota for (bytes on disk|bindings|committed)/,
+    entries: [
+      entry(function* (operator, model) {
+        const quotas = { diskBytes: 200, streamBindings: 1, committedOffsets: 0 }
+        const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'] }
+        yield operator.control({ type: 'setUser', user: 'dan', rights, quotas })
+        const { control, publish } = yield* newSender(model, 'dan')
+        yield control({ type: 'declareStream', stream: 'paid', retention: {}, bind: ['paid'] })
+        yield control({ type: 'bindStream', stream: 'paid', pattern: 'x.y' })
+        yield publish(['paid', 'x.y', 'paid', 'paid', 'paid'])
+        const offsets = [{ stream: 'paid', partition: 0, offset: 0, metadata: '' }]
+        yield control({ type: 'commitOffsets', group: 'paid', member: '', generation: -1, offsets })
+      }),
+    ],
+  },
+  {
     reaches: /^a group is full/,
     entries: [
       entry(function* ({ control, publish }) {

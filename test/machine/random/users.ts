@@ -7,7 +7,7 @@ import {
   permissionsText,
   type UserRights,
 } from '../../../wire/model/permissions.ts'
-import { QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
+import { FIRST_QUOTAS, LATER_QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import { ACCESS_KEYS, HASHES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
@@ -62,7 +62,7 @@ export function dividedUser(random: Chooser): ControlCommand {
 }
 
 export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' | 'removeUser' }>> = {
-  setUser: ({ random, session }) => {
+  setUser: ({ random, session, model }) => {
     // Users may change their own passwords, but nothing else.
     const isOwn = session.user !== '' && random.chance(0.2)
     const share = isOwn ? 0.1 : 1
@@ -75,7 +75,11 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
       accessKeys: random.maybe(0.4 * share, drawAccessKeys(random)),
       rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
       denied: random.maybe(0.3 * share, ...DENIED),
-      quotas: random.maybe(0.5 * share, drawQuotas(random)),
+      quotas: random.maybe(
+        0.5 * share,
+        drawQuotas(random),
+        (model.machineVersion >= 6 || random.chance(0.2) ? drawLaterQuotas : drawQuotas)(random),
+      ),
     }
   },
   removeUser: ({ random }) => ({ user: random.pick(NAMES) }),
@@ -97,9 +101,17 @@ function drawRights(random: Chooser): UserRights {
 
 function drawQuotas(random: Chooser): QuotaChanges {
   const larger: { readonly [Q in Quota]?: number } = { keys: 100_002, storeBytes: 1100, partitions: 6 }
-  const quotas = QUOTAS.map((quota) => [
+  const quotas = FIRST_QUOTAS.map((quota) => [
     quota,
     random.maybe(0.6, 0, 1, larger[quota] ?? 1, 2, larger[quota] ?? 2, null, null, -1),
   ])
   return withoutUndefined(Object.fromEntries(quotas))
+}
+
+function drawLaterQuotas(random: Chooser): QuotaChanges {
+  const quotas = LATER_QUOTAS.map((quota) => [quota, random.maybe(0.3, 0, 1, 2, null)])
+  return withoutUndefined({
+    ...Object.fromEntries(quotas),
+    diskBytes: random.maybe(0.8, 0, 300, 1500, 4000, 4000, null),
+  })
 }

@@ -1,6 +1,7 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
- * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave.
+ * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
+ * and a message that counts toward a quota.
  */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
@@ -16,6 +17,7 @@ export const SHARING_SECTIONS = [
   Section.streamDeadLetters,
   Section.unmatchedUnread,
   Section.retentionGrace,
+  Section.partitionCharges,
 ]
 
 const commands: ControlCommand[] = [
@@ -30,6 +32,8 @@ const commands: ControlCommand[] = [
     defaults: { protocol: 'redis', names: ['ageMs', 'count'] },
   },
   { type: 'declareGroup', stream: 'outgrown', queue: 'outgrown.g', match: ['other'] },
+  { type: 'setUser', user: 'payer', rights: { publish: ['#'] }, quotas: { diskBytes: 1000 } },
+  { type: 'declareStream', stream: 'charged', retention: {}, bind: ['charged'] },
 ]
 
 export function withSharing(checkpoint: Restart): Restart {
@@ -56,6 +60,15 @@ export function withSharing(checkpoint: Restart): Restart {
       attributes: [{ deliverAtMs: machine.wallMs + 86_400_000 }],
     },
   ]
+  const payer = generateId(index, frames.length)
+  frames.push(opening(10, 'payer'), {
+    kind: 'publish',
+    session: payer,
+    epoch: payer,
+    seen: 0,
+    sequence: 1,
+    topics: ['charged'],
+  })
   machine.apply(
     index,
     1,

@@ -11,10 +11,10 @@
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
- *     movedFrom
+ *     movedFrom | payer and bytes of the charge
  *
- * Each of the ten parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024, 2048
- * and 4096, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1
+ * Each of the eleven parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
+ * 2048, 4096 and 8192, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1
  * if a key follows, and then that key. A dead-letter record is:
  *
  *     queue | reason + flags | attempts | wallMs | error index | error position | count, firstWallMs |
@@ -27,6 +27,7 @@
  * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
  */
+
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { defaults } from '../../../../wire/limits.ts'
 import {
@@ -35,6 +36,7 @@ import {
   internMetadata,
   isSameMetadata,
   type MessageMetadata,
+  withCharge,
 } from '../../backlog/message-metadata.ts'
 import { FRONT_INDEX, type MessageRange } from '../../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../../base/constants.ts'
@@ -43,6 +45,7 @@ import { InvariantError } from '../../base/invariant-error.ts'
 import { rulesOf } from '../../base/rules.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
+import type { Usage } from '../../state/usage/usage.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
 
 export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
@@ -55,6 +58,7 @@ export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderInd
  */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 const MOVED_FROM = 4096
+const CHARGE = 8192
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 
@@ -128,7 +132,7 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom } = metadata
+    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom, charge } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
@@ -146,7 +150,8 @@ export class MessageColumnWriter {
       flag(firstTakenMs !== 0, TAKEN) +
       flag(movedBackAt !== 0, MOVED_BACK) +
       flag(source !== undefined, SOURCE) +
-      flag(movedFrom !== undefined, MOVED_FROM)
+      flag(movedFrom !== undefined, MOVED_FROM) +
+      flag(charge !== undefined, CHARGE)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -174,6 +179,10 @@ export class MessageColumnWriter {
       out.number(Number(source.keepsKey))
     }
     if (movedFrom !== undefined) out.text(movedFrom)
+    if (charge !== undefined) {
+      out.text(charge.payer)
+      out.number(charge.bytes)
+    }
   }
 }
 
@@ -219,10 +228,12 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
 export class MessageColumnReader {
   readonly #format: RowFormat
   readonly #references: IndexSet
+  readonly #usage: Usage
   #index = 0
   #metadata: MessageMetadata | undefined
 
-  constructor(format: RowFormat, references: IndexSet) {
+  constructor(format: RowFormat, references: IndexSet, usage: Usage) {
+    this.#usage = usage
     this.#format = format
     this.#references = references
   }
@@ -265,7 +276,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * MOVED_FROM ||
+      flags >= 2 * CHARGE ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -279,7 +290,7 @@ export class MessageColumnReader {
     const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
     const lastError = hasFlag(flags, LAST_ERROR) ? { index: from.integer(), position: from.uint32() } : undefined
     if (lastError !== undefined) this.#references.add(lastError.index)
-    return internMetadata({
+    const metadata = internMetadata({
       failures,
       lastError,
       crashCount,
@@ -298,7 +309,9 @@ export class MessageColumnReader {
       movedBackAt: hasFlag(flags, MOVED_BACK) ? from.integer() : 0,
       source: hasFlag(flags, SOURCE) ? { id: from.text(), keepsKey: from.flag() } : undefined,
       movedFrom: hasFlag(flags, MOVED_FROM) ? from.text() : undefined,
+      charge: undefined,
     })
+    return hasFlag(flags, CHARGE) ? withCharge(metadata, this.#usage.charge(from.text(), from.integer()))! : metadata
   }
 
   #readRecord(from: ChunkReader): DeadLetterRecord {

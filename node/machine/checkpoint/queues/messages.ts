@@ -96,7 +96,7 @@ function writerOf({ state, references }: Capture, isReady = false): MessageColum
 }
 
 function readerOf({ state, references }: Restoration, isReady = false): MessageColumnReader {
-  return new MessageColumnReader({ machineVersion: state.machineVersion, isReady }, references)
+  return new MessageColumnReader({ machineVersion: state.machineVersion, isReady }, references, state.usage)
 }
 
 function captureHeaps(heapsOf: (backlog: CapturedUnkeyed) => (SortedMessages | undefined)[]): SectionCodec['capture'] {

@@ -1,30 +1,44 @@
 /** The keys of streams in a checkpoint: their limits, their last offsets, and the messages of compacted partitions. */
 
 import { keepKeys, setCompacted } from '../../state/state.ts'
+import { ensureValueCharges } from '../../state/usage/streams.ts'
 import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { map } from '../capture-steps.ts'
-import { flag, integer, streamByName, text } from '../columns.ts'
+import { flag, integer, since, streamByName, text } from '../columns.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 import { type Sections, table } from '../table.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
+/** The flags of a compacted message. The payer's name follows them. */
+const [TOMBSTONE, HAS_PAYER] = [1, 2]
+
 export const streamKeySections = {
   streamKeys: table({
-    columns: { stream: streamByName, maxKeys: integer, maxBytes: integer, completeFrom: integer },
+    columns: {
+      stream: streamByName,
+      maxKeys: integer,
+      maxBytes: integer,
+      completeFrom: integer,
+      reservesKeys: since(6, flag, true),
+      reservesBytes: since(6, flag, true),
+    },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
         const { maxKeys, maxBytes, compacted } = stream
-        return maxKeys > 0 ? { stream, maxKeys, maxBytes, completeFrom: compacted?.completeFrom ?? 0 } : undefined
+        const { reservesKeys, reservesBytes } = stream.usage
+        const completeFrom = compacted?.completeFrom ?? 0
+        return maxKeys > 0 ? { stream, maxKeys, maxBytes, completeFrom, reservesKeys, reservesBytes } : undefined
       }),
-    restore({ stream, maxKeys, maxBytes, completeFrom }) {
+    restore({ stream, maxKeys, maxBytes, completeFrom, ...reserves }) {
       ensure(
         stream.partitions.length === 1 && stream.maxKeys === 0 && maxKeys > 0,
         'the keys of a stream do not fit the stream',
       )
       keepKeys(stream, maxKeys, maxBytes)
+      Object.assign(stream.usage, reserves)
       if (stream.compacted !== undefined) stream.compacted.completeFrom = completeFrom
     },
   }),
@@ -68,7 +82,9 @@ export const streamKeySections = {
         if (compacted === undefined) return undefined
         const head = [at.stream.name, at.partition, compacted.oldestPending?.offset ?? next]
         const rows = keyRows(head, compacted.rows, (out, row) => {
-          for (const value of [row.index, row.position, row.bytes, Number(row.isTombstone)]) out.number(value)
+          const flags = (row.isTombstone ? TOMBSTONE : 0) + (row.payer === undefined ? 0 : HAS_PAYER)
+          for (const value of [row.index, row.position, row.bytes, flags]) out.number(value)
+          if (row.payer !== undefined) out.text(row.payer)
           for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
           out.number(storedTimestamp(row))
           if (row.index > 0) references.add(row.index, row.position)
@@ -78,16 +94,32 @@ export const streamKeySections = {
       }),
     restore(from, rows, into) {
       const { state, references } = into
-      const partition = partitionAt({ stream: streamByName.read(from, into), partition: from.integer() })
+      const stream = streamByName.read(from, into)
+      const partition = partitionAt({ stream, partition: from.integer() })
       const [compacted, pendingFrom] = [present(partition.compacted, 'compacted partition'), from.integer()]
       for (let row = 0; row < rows; row++) {
         const [key, offset] = [from.text(), readOffset(from, partition)]
-        const [index, position, bytes, isTombstone] = [from.integer(), from.uint32(), from.integer(), from.flag()]
+        const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
+        ensure(flags <= TOMBSTONE + HAS_PAYER, 'a compacted message has unknown flags')
+        const [isTombstone, payer] = [(flags & TOMBSTONE) !== 0, flags & HAS_PAYER ? from.text() : undefined]
+        if (payer !== undefined) ensureValueCharges(state, stream, compacted)
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
         if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
         const timestampMs = timestampOf(own, wallMs)
-        compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
+        compacted.add({
+          offset,
+          key,
+          index,
+          position,
+          bytes,
+          isTombstone,
+          timeMs,
+          wallMs,
+          timestampMs,
+          expiresMs,
+          payer,
+        })
         if (offset < pendingFrom) compacted.settle()
       }
     },

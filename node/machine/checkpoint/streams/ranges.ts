@@ -3,6 +3,8 @@
  * one log entry. There may be millions of ranges, so they are not declared as tables.
  *
  *     log index, signed, as the difference to the previous row | envelope | position | count | bytes | further numbers
+ *
+ * A range with a payer has a count of 0, which is followed by the payer and the real count.
  */
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { type Envelope, isSameEnvelope } from '../../stream/envelope.ts'
@@ -47,7 +49,12 @@ export function rangeRows<Range extends LoggedRange>(
   return new ListRows(head, length, rangeAt, (out, range, previous) => {
     out.signed(range.index - (previous?.index ?? 0))
     writeEnvelope(out, range.envelope, previous?.envelope)
-    for (const value of [range.position, range.count, range.bytes, ...moreOf(range)]) out.number(value)
+    out.number(range.position)
+    if (range.payer !== undefined) {
+      out.number(0)
+      out.text(range.payer)
+    }
+    for (const value of [range.count, range.bytes, ...moreOf(range)]) out.number(value)
     out.count(TABLE_WORK)
     if (isMarker(range)) return
     references.add(range.index, range.position, range.count)
@@ -65,7 +72,11 @@ export function* readRanges(
   for (let row = 0, index = 0; row < rows; row++) {
     index += from.signed()
     envelope = readEnvelope(from, envelope)
-    const range = { index, position: from.integer(), count: from.integer(), bytes: from.integer(), envelope }
+    const [position, count] = [from.integer(), from.integer()]
+    const range =
+      count > 0 || !state.rules.countsUsage
+        ? { index, position, count, bytes: from.integer(), envelope }
+        : { index, position, payer: from.text(), count: from.integer(), bytes: from.integer(), envelope }
     if (index < 0 || index > state.appliedIndex || range.count === 0 || (isMarker(range) && range.bytes > 0)) {
       throw new CheckpointFormatError('a range of a stream is not in the log')
     }

@@ -3,6 +3,7 @@
 import { isSegmentName } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
 import { type State, Stream } from '../../state/state.ts'
+import { chargesOf, recountStream } from '../../state/usage/streams.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { type Found, flatMap, map } from '../capture-steps.ts'
@@ -148,6 +149,23 @@ export const streamSections = {
       }
     },
   },
+  partitionCharges: table({
+    columns: { stream: streamById, partition: integer, payer: text, end: integer, bytes: integer },
+    rows: ({ state }) =>
+      inPartitions(
+        state,
+        ({ charges }, at) =>
+          charges &&
+          flatMap(charges.payers, ({ payer, ends, sizes }) =>
+            ends.map((end, i) => ({ ...at, payer, end, bytes: sizes[i]! })),
+          ),
+      ),
+    restore({ payer, end, bytes, ...at }, { state }) {
+      const partition = partitionAt(at)
+      ensure(partition.first < end && end <= partition.next, 'charged messages are not in their partition')
+      chargesOf(state, partition).addSpan(payer, end, bytes)
+    },
+  }),
   delayedStreamRanges: {
     capture: ({ state, references }) =>
       flatMap(state.streams.values(), ({ id, delays }) =>
@@ -221,6 +239,7 @@ export function finishStreams({ state, delayTimers }: Restoration): void {
   for (const [stream, times] of delayTimers) {
     ensure(stream.partitions.length > 0, `the stream '${stream.name}' has no partition`)
     state.streamTotals.partitions += stream.partitions.length
+    recountStream(state, stream)
     for (const partition of stream.partitions) {
       const { first, next, segments, tail } = partition
       const isWhole = (segments.at(-1)?.next ?? tail.first) === tail.first

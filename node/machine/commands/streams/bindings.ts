@@ -6,7 +6,9 @@ import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
+import { recountStream } from '../../state/usage/streams.ts'
 import { invalid, limitExceeded } from '../result.ts'
 
 /** Returns the patterns that the stream is not bound to yet, or a rejection if it may not be bound to them. */
@@ -30,7 +32,10 @@ export function newBindings(
     return limitExceeded(`the stream would have more than ${most} bindings`)
   }
   const limit = clusterLimit(state, 'streamBindings')
-  if (added.length === 0 || state.streamBindings.size + added.length <= limit) return added
+  if (added.length === 0) return added
+  if (state.streamBindings.size + added.length <= limit) {
+    return quotaRejection(state, stream?.creator ?? session.user, 'streamBindings', added.length) ?? added
+  }
   return atLimit(state, 'streamBindings', `all streams together would have more than ${limit} bindings`)
 }
 
@@ -41,11 +46,13 @@ export function problemOfPattern(pattern: Value): string | undefined {
 export function bindStream(state: State, stream: Stream, pattern: string): void {
   stream.bindings.add(pattern)
   state.streamBindings.add(pattern, stream)
+  recountStream(state, stream)
   state.routes.clear()
 }
 
 export function unbindStream(state: State, stream: Stream, pattern: string): void {
   if (!stream.bindings.delete(pattern)) return
   state.streamBindings.remove(pattern, stream)
+  recountStream(state, stream)
   state.routes.clear()
 }

@@ -1,14 +1,15 @@
 /**
- * Validates the settings of `declareStream` that make a stream track its keys. Each such stream reserves its `maxKeys`
- * and `maxBytes` from the limits of the cluster.
+ * Validates the settings of `declareStream` that make a stream track its keys. Such a stream reserves its `maxKeys`
+ * and `maxBytes` from the limits of the cluster. A store reserves only the limits that a declaration has named.
  */
 
 import { defaults, limits } from '../../../../wire/limits.ts'
 import { clusterLimits } from '../../../../wire/model/cluster-limits.ts'
+import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { State, Stream } from '../../state/state.ts'
+import { keepKeys, type State, type Stream } from '../../state/state.ts'
 import { invalid, isIn, precondition } from '../result.ts'
 
 /**
@@ -18,7 +19,15 @@ import { invalid, isIn, precondition } from '../result.ts'
 export interface KeyLimits {
   readonly maxKeys: number
   readonly maxBytes: number
+  readonly reservesKeys: boolean
+  readonly reservesBytes: boolean
 }
+
+/** Each limit of a stream, with the counter and the cluster's limit from which it is reserved. */
+const RESERVATIONS = [
+  ['maxKeys', 'keys', 'storeKeys'],
+  ['maxBytes', 'storeBytes', 'storeBytes'],
+] as const
 
 /** Returns the key limits that the stream has after the command. A declaration can only raise them. */
 export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fields): KeyLimits | Rejection {
@@ -34,26 +43,58 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   if (known !== undefined && isStore !== known.maxBytes > 0) {
     return precondition(`'${known.name}' ${isStore ? 'is not' : 'is'} a store, or a stream with the retention 'latest'`)
   }
-  if (!wantsKeys && had.maxKeys === 0) return had
+  if (!wantsKeys && had.maxKeys === 0) return { ...had, reservesKeys: true, reservesBytes: true }
   if (partitions !== 1 || (known?.partitions.length ?? 1) > 1) return invalid('a stream with keys has one partition')
   if (known !== undefined && had.maxKeys === 0 && known.partitions[0]!.next + known.delayed > 0) {
     return precondition(`the stream '${known.name}' has had messages, so it cannot get keys any more`)
   }
   const grown = (given: unknown, before: number, initial: number) =>
     given === undefined ? before || initial : Math.max(before, given as number)
+  const initial = initialLimitsOf(state, isStore && fields.stream === VALUE_STORE)
+  // A limit that a declaration names is reserved, unless the store has it already. Streams with keys always reserve.
+  const reserves = (given: unknown, before: number, isReserved = false) =>
+    isReserved || !isStore || !state.rules.countsUsage || ((given as number | undefined) ?? 0) > before
   const wanted = {
-    maxKeys: grown(maxKeys, had.maxKeys, defaults.maxKeys),
-    maxBytes: isStore ? grown(maxBytes, had.maxBytes, defaults.maxBytes) : 0,
+    maxKeys: grown(maxKeys, had.maxKeys, initial.maxKeys),
+    maxBytes: isStore ? grown(maxBytes, had.maxBytes, initial.maxBytes) : 0,
+    reservesKeys: reserves(maxKeys, had.maxKeys, known?.usage.reservesKeys),
+    reservesBytes: reserves(maxBytes, had.maxBytes, known?.usage.reservesBytes),
   }
-  state.walked += state.streams.size
-  for (const [name, limit] of [['maxKeys', 'storeKeys'] as const, ['maxBytes', 'storeBytes'] as const]) {
-    const most = clusterLimit(state, limit)
-    const reserved = [...state.streams.values()].reduce((sum, stream) => sum + stream[name], 0)
-    if (wanted[name] === had[name] || reserved - had[name] + wanted[name] <= most) continue
-    const problem = `streams and stores have reserved ${reserved} of ${most} for ${name}; declare a lower ${name}`
-    return atLimit(state, limit, problem)
+  return clusterRejection(state, known, wanted) ?? wanted
+}
+
+/** The keys and bytes that a stream with these limits reserves. */
+export function reservedBy({ maxKeys, maxBytes, reservesKeys, reservesBytes }: KeyLimits) {
+  return { keys: reservesKeys ? maxKeys : 0, storeBytes: reservesBytes ? maxBytes : 0 }
+}
+
+export function applyKeyLimits(stream: Stream, { maxKeys, maxBytes, reservesKeys, reservesBytes }: KeyLimits): void {
+  if (maxKeys === 0) return
+  keepKeys(stream, maxKeys, maxBytes)
+  Object.assign(stream.usage, { reservesKeys, reservesBytes })
+}
+
+function initialLimitsOf(state: State, isRedisStore: boolean): Pick<KeyLimits, 'maxKeys' | 'maxBytes'> {
+  if (!isRedisStore) return defaults
+  return { maxKeys: clusterLimit(state, 'redisKeys'), maxBytes: clusterLimit(state, 'redisBytes') }
+}
+
+function clusterRejection(state: State, known: Stream | undefined, wanted: KeyLimits): Rejection | undefined {
+  const { rules, usage, streams } = state
+  // Earlier machine versions summed the reservations in a loop, and charged that work to the entry.
+  if (!rules.countsUsage) state.walked += streams.size
+  for (const [name, counter, limit] of RESERVATIONS) {
+    const [most, present] = [clusterLimit(state, limit), usage.cluster[counter]]
+    const added = reservedBy(wanted)[counter] - (known?.usage[counter] ?? 0)
+    if (added <= 0 || present + added <= most) continue
+    const verb = rules.countsUsage ? 'reserved or used' : 'reserved'
+    return atLimit(
+      state,
+      limit,
+      `streams and stores have ${verb} ${present} of ${most} for ${name}; declare a lower ${name}`,
+    )
   }
-  return wanted
+  return undefined
 }
 
 function problemOf({ rules }: State, fields: Fields, isStore: boolean, wantsKeys: boolean): string | undefined {

@@ -22,13 +22,14 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { markCreated } from '../../state/policies/pending.ts'
 import { quotaRejection, reservationRejection } from '../../state/quotas.ts'
-import { keepKeys, type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
+import { type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
+import { recountStream, uncountStream } from '../../state/usage/streams.ts'
 import { Partition } from '../../stream/partition.ts'
 import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDefaults } from '../defaults.ts'
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
 import { deletionRejection } from '../settings.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
-import { keyLimitsOf } from './keys.ts'
+import { applyKeyLimits, keyLimitsOf, reservedBy } from './keys.ts'
 import { lockOutByCompaction, lockOutByPartitions } from './readers.ts'
 
 /**
@@ -72,7 +73,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (known === undefined && fields.compacted === true && (fields.retention as RetentionLimits).count !== undefined) {
     return noCount(name)
   }
-  const reservation = { keys: keyLimits.maxKeys, storeBytes: keyLimits.maxBytes, partitions }
+  const reservation = { ...reservedBy(keyLimits), partitions }
   const excess =
     (known === undefined ? quotaRejection(state, session.user, 'queues') : undefined) ??
     reservationRejection(state, session.user, known, reservation)
@@ -92,7 +93,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   state.streamTotals.partitions += morePartitions
   setCompacted(stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
-  if (keyLimits.maxKeys > 0) keepKeys(stream, keyLimits.maxKeys, keyLimits.maxBytes)
+  applyKeyLimits(stream, keyLimits)
+  recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
   state.walked += applyRetention(state, stream)
   return undefined
@@ -268,6 +270,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.streams.delete(stream.name)
   state.streamTotals.partitions -= stream.partitions.length
   state.users.queues.add(stream.creator, -1)
+  state.walked += uncountStream(state, stream)
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
     state.streamTotals.countCompacted(stream, partition.compacted, -1)

@@ -7,7 +7,7 @@ import { rangeRows, readRanges } from '../../checkpoint/streams/ranges.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import type { State } from '../../state/state.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
-import { openTransaction } from '../rules/transactions.ts'
+import { countHeldRange, openTransaction } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
@@ -63,7 +63,7 @@ export const producerSections = {
       ),
     restore({ partitionKey, producer, stream, epoch, ...batch }, { state }) {
       const known = producer.partitions.get(partitionKey)
-      if (known === undefined) kafkaOf(state).producers.rows++
+      if (known === undefined) kafkaOf(state).producers.countRows(producer, 1)
       producer.partitions.set(partitionKey, { stream, epoch, batches: [...(known?.batches ?? []), batch] })
     },
   }),
@@ -115,7 +115,7 @@ export const producerSections = {
       const [{ producers }, id] = [kafkaOf(into.state), from.number()]
       for (const range of readRanges(from, rows, into)) {
         ensure(range.index !== 0, 'a transaction holds a marker')
-        producers.heldMessages += range.count
+        countHeldRange(into.state, range, 1)
         if (id === COMMITTED) producers.committed.push(range)
         else countRows(into.state, present(producers.get(id), 'producer')).held.push(range)
       }

@@ -15,7 +15,7 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 import { excessOfGroups } from '../rules/group-lifecycle.ts'
-import { addProducer, denyProducer, ensureCapacity, fenced } from '../rules/idempotence.ts'
+import { addProducer, denyProducer, ensureCapacity, ensureQuota, fenced } from '../rules/idempotence.ts'
 import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
 import { endTransaction, openTransaction, raiseEpoch, rowsOf, transactionRowsRejection } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
@@ -140,7 +140,7 @@ function newProducer(context: ApplyContext, session: Session, name: string, time
   // A client may have made up this very id for its batches, without calling InitProducerId. Forget that producer.
   const madeUp = kafkaOf(state).producers.get(id)
   if (madeUp !== undefined) kafkaOf(state).producers.remove(madeUp)
-  const excess = ensureCapacity(state, 1)
+  const excess = ensureQuota(state, session.user, 1) ?? ensureCapacity(state, 1)
   if (excess !== undefined) return excess
   const producer = addProducer(state, id, session.user, name)
   producer.timeoutMs = timeoutMs

@@ -11,9 +11,13 @@ import {
 } from '../../base/constants.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
 import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type RememberedBatch, splitPartitionKey } from '../state/producers.ts'
+
+/** Bounds the work of one request of a user whose quota was set far below its number of idle producers. */
+const EVICTED_ROWS_MAX = 256
 
 export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
@@ -61,7 +65,7 @@ export function checkSequence(
   if (known !== undefined) return undefined
   // Mark the producer as used, so that `ensureCapacity` does not evict this very producer.
   if (producer !== undefined) kafkaOf(state).producers.touch(producer, state.timeMs)
-  return ensureCapacity(state, 2)
+  return ensureQuota(state, producer?.user ?? session.user, producer === undefined ? 2 : 1) ?? ensureCapacity(state, 2)
 }
 
 /** Records a batch for duplicate detection. Call it after the batch has passed `checkSequence` and was stored. */
@@ -78,7 +82,7 @@ export function rememberBatch(
     producer.wasForgotten = true
   }
   const known = producer.partitions.get(key)
-  if (known === undefined) kafkaOf(state).producers.rows++
+  if (known === undefined) kafkaOf(state).producers.countRows(producer, 1)
   const earlier = known?.stream === stream && known.epoch === epoch ? known.batches.slice(1 - BATCHES_REMEMBERED) : []
   producer.partitions.set(key, { stream, epoch, batches: [...earlier, batch] })
   if (producer.partitions.size >= 2 * raisedLimit(state, 'partitions')) forgetDeletedStreams(state, producer)
@@ -86,11 +90,12 @@ export function rememberBatch(
 }
 
 /** Drops a producer's sequences for deleted streams. An active producer never expires, so they would pile up. */
-function forgetDeletedStreams(state: State, { partitions }: Producer): void {
+function forgetDeletedStreams(state: State, producer: Producer): void {
+  const { partitions } = producer
   for (const [key, { stream }] of partitions) {
     if (state.streams.get(splitPartitionKey(key)[0])?.id === stream) continue
     partitions.delete(key)
-    kafkaOf(state).producers.rows--
+    kafkaOf(state).producers.countRows(producer, -1)
   }
 }
 
@@ -107,20 +112,41 @@ export function addProducer(state: State, id: number, user: string, name: string
  * one more for each partition that it has written to. Returns a rejection if eviction does not free enough.
  */
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
-  const [{ producers }, { timeMs }] = [kafkaOf(state), state]
+  const { producers } = kafkaOf(state)
   const limit = clusterLimit(state, 'producers')
   // After the limit was lowered, evicting all producers above it would be too much work for one entry.
   const most = state.rules.hasClusterLimits ? Math.max(limit, producers.rows) : limit
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {
-      const isIdle = producer.usedMs + PRODUCER_KEPT_MS_MIN <= timeMs && producer.transaction === undefined
-      if (producers.rows + rows <= most || !isIdle) break
+      if (producers.rows + rows <= most || !isIdle(state, producer)) break
       producers.remove(producer)
     }
   }
   if (producers.rows + rows <= most) return undefined
   const problem = `the cluster has ${limit} producers and partitions of producers that were used in the last 15 minutes`
   return { ...atLimit(state, 'producers', problem), code: 'Overloaded' }
+}
+
+/**
+ * Evicts the user's own idle producers until `rows` more rows fit within its quota `producers`. Returns a rejection if
+ * eviction does not free enough.
+ */
+export function ensureQuota(state: State, user: string, rows: number): Rejection | undefined {
+  const { producers } = kafkaOf(state)
+  let evicted = 0
+  for (const list of producers.listsOf(user)) {
+    for (const producer of list) {
+      if (quotaRejection(state, user, 'producers', rows) === undefined) return undefined
+      if (evicted >= EVICTED_ROWS_MAX || !isIdle(state, producer)) break
+      evicted += 1 + producer.partitions.size
+      producers.remove(producer)
+    }
+  }
+  return quotaRejection(state, user, 'producers', rows)
+}
+
+function isIdle({ timeMs }: State, { usedMs, transaction }: Producer): boolean {
+  return usedMs + PRODUCER_KEPT_MS_MIN <= timeMs && transaction === undefined
 }
 
 /** Forgets up to `most` producers whose idle time has run out. Returns how many it forgot. */

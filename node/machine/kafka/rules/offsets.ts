@@ -8,12 +8,14 @@ import { memberRejection, type PartitionOffset, staleGeneration } from '../../..
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { limitRejection } from '../../base/cluster-limits.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
+import { Tally } from '../../base/tally.ts'
 import { invalid, isIn } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
 import { currentAttachment, type Session, type State, type Stream } from '../../state/state.ts'
 import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../../stream/group-progress.ts'
 import type { KafkaGroup } from '../state/groups.ts'
@@ -195,6 +197,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
 export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
   const { consumerGroups } = kafkaOf(state)
   let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
+  const addedByCreator = new Tally()
   for (const commit of commits) {
     const [group, offsets] = [consumerGroups.byName.get(commit.group), currentOf(state, commit.offsets)]
     if (group === undefined && offsets.length > 0) addedGroups++
@@ -202,10 +205,15 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
     for (const { stream, partition, metadata } of offsets) {
       const previous = group?.offsets.get(stream)?.get(partition)
       if (previous === undefined) addedOffsets++
+      if (previous === undefined) addedByCreator.add(group?.creator ?? user, 1)
       characters += metadata.length - (previous?.metadata.length ?? 0)
     }
     addedCharacters += characters
     const rejection = excessOfCharacters(state, group, characters, addedCharacters)
+    if (rejection !== undefined) return rejection
+  }
+  for (const [creator, count] of addedByCreator) {
+    const rejection = quotaRejection(state, creator, 'committedOffsets', count)
     if (rejection !== undefined) return rejection
   }
   return (

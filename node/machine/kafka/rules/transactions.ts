@@ -13,7 +13,9 @@ import { route } from '../../routing/route.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type State, timerFor } from '../../state/state.ts'
+import { chargeOfRange } from '../../stream/charges.ts'
 import { partitionOf } from '../../stream/partitioner.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey } from '../state/producers.ts'
 import { storeOffsets } from './offsets.ts'
@@ -38,6 +40,12 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
   if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
   const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
+}
+
+/** Counts messages that a transaction holds back from queues and other streams (`change` is 1), or releases them (-1). */
+export function countHeldRange(state: State, range: LoggedRange, change: 1 | -1): void {
+  kafkaOf(state).producers.heldMessages += change * range.count
+  if (range.payer !== undefined) state.usage.diskBytes.add(range.payer, change * chargeOfRange(range))
 }
 
 export function rowsOf({ partitions, offsets, held }: KafkaTransaction): number {
@@ -67,7 +75,7 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
     work += appendMarker(context, stream!, number, producer.id, isCommitted)
   }
   if (!isCommitted) {
-    for (const { count } of transaction.held) producers.heldMessages -= count
+    for (const range of transaction.held) countHeldRange(state, range, -1)
     return work
   }
   for (const [group, offsets] of transaction.offsets) storeOffsets(context, group, [...offsets.values()], producer.user)
@@ -117,7 +125,7 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
   let work = 0
   while (work < most && committed.size > 0) {
     const range = committed.shift()!
-    kafkaOf(state).producers.heldMessages -= range.count
+    countHeldRange(state, range, -1)
     const { topic, key } = range.envelope
     const routed = route(state, topic)
     work += 1 + (routed.cost ?? 0)

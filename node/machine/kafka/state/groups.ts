@@ -1,4 +1,5 @@
 /** The state of Kafka's consumer groups (wire/model/consumer-group.ts). The rules are in ../rules/. */
+
 import type {
   ConsumerGroupState,
   KafkaGroupView,
@@ -7,6 +8,7 @@ import type {
   PartitionOffset,
 } from '../../../../wire/model/consumer-group.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
+import { Tally } from '../../base/tally.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
@@ -27,7 +29,7 @@ type StoredOffset = Pick<PartitionOffset, 'offset' | 'metadata'> & { progress: G
 
 export class KafkaGroup implements KafkaGroupView {
   readonly name: string
-  /** The user whose quota of queues the group counts toward. Empty if there is none. */
+  /** The user toward whose quotas the group and its offsets count. Empty if there is none. */
   readonly creator: string
   state: ConsumerGroupState = 'empty'
   generation = 0
@@ -73,6 +75,8 @@ export class KafkaGroups {
    */
   readonly members = new Map<number, Member>()
   offsets = 0
+  /** The number of committed offsets by the creators of their groups, for the quota `committedOffsets`. */
+  readonly offsetsByUser = new Tally()
   /** The total length of protocols, assignments and offset metadata, for `limits.consumerGroupCharactersMax`. */
   characters = 0
   /**
@@ -116,7 +120,7 @@ export class KafkaGroups {
   setOffset(group: KafkaGroup, { stream, partition, offset, metadata }: PartitionOffset, progress = NO_PROGRESS): void {
     const partitions = group.offsets.get(stream) ?? new Map<number, StoredOffset>()
     const previous = partitions.get(partition)
-    if (previous === undefined) this.offsets++
+    if (previous === undefined) this.#countOffset(group, 1)
     this.characters += metadata.length - (previous?.metadata.length ?? 0)
     group.offsets.set(stream, partitions.set(partition, { offset, metadata, progress }))
   }
@@ -125,10 +129,15 @@ export class KafkaGroups {
     const partitions = group.offsets.get(stream)
     const previous = partitions?.get(partition)
     if (partitions === undefined || previous === undefined) return
-    this.offsets--
+    this.#countOffset(group, -1)
     this.characters -= previous.metadata.length
     partitions.delete(partition)
     if (partitions.size === 0) group.offsets.delete(stream)
+  }
+
+  #countOffset({ creator }: KafkaGroup, change: 1 | -1): void {
+    this.offsets += change
+    this.offsetsByUser.add(creator, change)
   }
 
   /** Deletes all offsets that the group has committed in the stream, and returns their number. */

@@ -5,6 +5,7 @@
 
 import { Deque } from '../../../../wire/collections/deque.ts'
 import type { PartitionOffset } from '../../../../wire/model/consumer-group.ts'
+import { Tally } from '../../base/tally.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
@@ -104,6 +105,10 @@ export class Producers {
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
+  /** The same number for each user, for the quota `producers`. */
+  readonly rowsByUser = new Tally()
+  /** The producers of each user who has any, in the two lists and the order of `plain` and `named`. */
+  readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()
   /**
    * The total number of partitions, groups, offsets and held-back message ranges in all open transactions, for
    * `limits.transactionRowsMax`.
@@ -131,7 +136,20 @@ export class Producers {
   add(producer: Producer): void {
     this.#listOf(producer).set(producer.id, producer)
     if (producer.name !== '') this.byName.set(producer.name, producer)
-    this.rows++
+    this.countRows(producer, 1)
+    if (producer.user !== '' && !this.#byUser.has(producer.user))
+      this.#byUser.set(producer.user, [new Set(), new Set()])
+    this.#userListOf(producer)?.add(producer)
+  }
+
+  countRows({ user }: Producer, change: number): void {
+    this.rows += change
+    this.rowsByUser.add(user, change)
+  }
+
+  /** The user's producers without and with a transactional id, each least recently used first. */
+  listsOf(user: string): readonly ReadonlySet<Producer>[] {
+    return this.#byUser.get(user) ?? []
   }
 
   touch(producer: Producer, timeMs: number): void {
@@ -139,13 +157,21 @@ export class Producers {
     producer.usedMs = timeMs
     list.delete(producer.id)
     list.set(producer.id, producer)
+    const ofUser = this.#userListOf(producer)
+    if (ofUser?.delete(producer)) ofUser.add(producer)
   }
 
   /** Removes a producer, which must have no open transaction. */
   remove(producer: Producer): void {
     this.#listOf(producer).delete(producer.id)
     this.byName.delete(producer.name)
-    this.rows -= 1 + producer.partitions.size
+    this.countRows(producer, -1 - producer.partitions.size)
+    this.#userListOf(producer)?.delete(producer)
+    if (this.rowsByUser.of(producer.user) === 0) this.#byUser.delete(producer.user)
+  }
+
+  #userListOf({ user, name }: Producer): Set<Producer> | undefined {
+    return this.#byUser.get(user)?.[name === '' ? 0 : 1]
   }
 
   #listOf({ name }: Producer): Map<number, Producer> {

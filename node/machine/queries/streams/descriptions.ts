@@ -27,12 +27,13 @@ export function definedStreams(state: State): DefinedStream[] {
     const sources = boundTo(state, stream)
     return {
       stream: name,
-      retention,
+      // An import must not reserve what the store has not, so such a limit is left out.
+      retention: stream.usage.reservesBytes ? retention : 'latest',
       partitions: stream.partitions.length,
       bindings: [...stream.bindings].sort(),
       ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
-      ...(stream.maxKeys > 0 && { maxKeys: stream.maxKeys }),
-      ...(stream.kind === 'store' && { maxBytes: stream.maxBytes }),
+      ...(stream.maxKeys > 0 && stream.usage.reservesKeys && { maxKeys: stream.maxKeys }),
+      ...(stream.kind === 'store' && stream.usage.reservesBytes && { maxBytes: stream.maxBytes }),
       ...(stream.kind === 'compacted' && { compacted: true }),
       ...(stream.config !== '' && { config: stream.config }),
       ...(sources.length > 0 && { boundTo: sources }),

@@ -1,4 +1,4 @@
-/** Checks the messages of a transaction against the limits of their stores, queues and streams. */
+/** Checks the messages of a transaction against the limits of their stores, queues and streams, and against quotas. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { Capacity } from '../../commands/capacity.ts'
 import { KeyWrites } from '../../delivery/key-writes.ts'
@@ -27,9 +27,12 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
       const target = storeOf(state)!
       rejection ??= keys.reserve({ queues: [], target, cost: 0 }, frame, i, undefined, false)
     } else if (type === 'push') {
-      for (; i < end; i++) rejection ??= lists.push(name, frame.countedSize(i))
+      for (; i < end; i++)
+        rejection ??= keys.reserveCopies(frame.size(i), 1, 0) ?? lists.push(name, frame.countedSize(i))
     } else if (type === 'append') {
       rejection = lastIdsRejection(state, operation)
+      for (let j = i; j < end && state.usage.payer !== undefined; j++)
+        rejection ??= keys.reserveCopies(frame.size(j), 0, 1)
       const others = othersOf(state, name)
       for (; isStored(others) && i < end; i++) {
         rejection ??= keys.reserve(others, frame, i, undefined, false) ?? lists.route(others, frame.countedSize(i))

@@ -3,12 +3,14 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { limitRejection } from '../../base/cluster-limits.ts'
+import { Tally } from '../../base/tally.ts'
 import { excess } from '../../commands/result.ts'
 import { partitionCount } from '../../commands/streams/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { subscribedNames, type WriteScope } from '../commands/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
+import type { RedisGroup } from '../state/group.ts'
 import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 
@@ -23,6 +25,8 @@ export class Growth {
   #consumers = 0
   #pending = 0
   #spans = 0
+  /** The part of `#pending` for each user whose groups get the entries. Undefined unless such a user has the quota. */
+  #pendingByCreator: Tally | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {
     this.#scope = scope
@@ -44,9 +48,11 @@ export class Growth {
       else if (operation.type === 'push') plan(name, 'queue')
       else if (operation.type === 'pop' && operation.to !== undefined) plan(operation.to.name, 'queue')
       else if (operation.type === 'erase') this.#spans += operation.ids.length
-      else if (operation.type === 'claim' && operation.isForced) this.#pending += operation.ids.length
+      else if (operation.type === 'claim' && operation.isForced) this.#addPending(group, operation.ids.length)
       else if (operation.type === 'take' && operation.holds) {
-        this.#pending += Math.min(operation.max, earlier.unread(stream, group))
+        const count = Math.min(operation.max, earlier.unread(stream, group))
+        // The read itself stops at the quota, so it needs room for only one entry.
+        this.#addPending(group, count, Math.min(1, count))
       }
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
       if (operation.type === 'pop') for (const each of subscribedNames(state, operation)) plan(each, 'queue')
@@ -54,6 +60,25 @@ export class Growth {
       if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) this.#consumers++
       earlier.add(operation)
     }
+  }
+
+  /** `group` is undefined if the transaction itself creates it. */
+  #addPending(group: RedisGroup | undefined, count: number, needed = count): void {
+    const { state, session } = this.#scope
+    const creator = group?.creator ?? session.user
+    this.#pending += count
+    if (state.users.get(creator)?.quotas.redisPendingEntries === undefined) return
+    this.#pendingByCreator ??= new Tally()
+    this.#pendingByCreator.add(creator, needed)
+  }
+
+  #pendingQuotaRejection(): Rejection | undefined {
+    if (this.#pendingByCreator === undefined) return undefined
+    for (const [creator, count] of this.#pendingByCreator) {
+      const rejection = quotaRejection(this.#scope.state, creator, 'redisPendingEntries', count)
+      if (rejection !== undefined) return rejection
+    }
+    return undefined
   }
 
   /** The number of ids that the transaction may need for new queues and streams. */
@@ -78,6 +103,7 @@ export class Growth {
       (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
       (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
       limitRejection(state, 'redisGroups', groups, this.#groups, 'Redis groups') ??
+      (this.#groups > 0 ? quotaRejection(state, session.user, 'redisGroups', this.#groups) : undefined) ??
       excess(
         consumers,
         this.#consumers,
@@ -85,6 +111,7 @@ export class Growth {
         'consumers in Redis groups; delete those that have ended',
       ) ??
       limitRejection(state, 'redisPendingEntries', pending, this.#pending, 'pending entries; acknowledge them') ??
+      this.#pendingQuotaRejection() ??
       excess(
         state.streamTotals.deletedSpans,
         this.#spans,

@@ -2,10 +2,12 @@
  * XGROUP, XREADGROUP, XACK, XCLAIM and XAUTOCLAIM, which change Redis groups and their pending entries
  * (redis/state/group.ts).
  */
+
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
+import { roomInQuota } from '../../state/quotas.ts'
 import type { Stream } from '../../state/state.ts'
 import { recordProgress } from '../counters.ts'
 import { keyStateOf } from '../rules/key-names.ts'
@@ -48,8 +50,8 @@ export function xgroupCreate(scope: WriteScope, operation: Operation<'createGrou
   const stream = streamFor(scope, operation.name, operation.creates)
   if ('failure' in stream) return stream
   if (stream.redisGroups.has(operation.group)) return { failure: 'groupExists' }
-  const group = new RedisGroup(operation.group, groupTotalsOf(scope.state))
-  if (scope.state.rules.hasFinePermissions) group.creator = scope.session.user
+  const creator = scope.state.rules.hasFinePermissions ? scope.session.user : ''
+  const group = new RedisGroup(operation.group, groupTotalsOf(scope.state), creator)
   groupsOf(stream).set(group.name, group)
   moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
   return {}
@@ -107,7 +109,9 @@ export const xreadgroupNew = onGroup<'take'>(
     const consumer = touchConsumer(group, name, nowMs)
     const { stable, highestId } = entries.partition
     if (group.lastId > highestId) return { ranges: [] }
-    const { ranges, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
+    // Near the quota, a read returns fewer entries. Otherwise a read without COUNT could never succeed.
+    const most = holds ? Math.min(max, roomInQuota(state, group.creator, 'redisPendingEntries')) : max
+    const { ranges, next } = entries.walk(entries.startOf(group), stable, most, { needsIds: true, budget })
     const read = ranges.reduce((sum, { count }) => sum + count, 0)
     recordProgress(state, entries.partition, group, read)
     group.offset = next

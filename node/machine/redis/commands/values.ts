@@ -11,20 +11,13 @@ import { markSharedName, objectAt, storeOf, valueAt } from '../rules/key-names.t
 import { visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 
 /**
- * Creates the store for strings and hashes if it is missing. All users share the store, so it counts towards no user's
- * quota.
+ * Creates the store for strings and hashes if it is missing. All users share the store, so it has no creator. Each value
+ * counts toward the quotas of the user who wrote it.
  */
 export function ensureStore(context: ApplyContext): Rejection | undefined {
   const { state } = context
   if (storeOf(state) !== undefined) return undefined
-  const { limits } = state
-  const result = declareStream(context, state.detached, {
-    stream: VALUE_STORE,
-    retention: {},
-    latest: true,
-    maxKeys: limits.get('redisKeys'),
-    maxBytes: limits.get('redisBytes'),
-  })
+  const result = declareStream(context, state.detached, { stream: VALUE_STORE, retention: {}, latest: true })
   context.nextId()
   return result !== undefined && 'code' in result ? result : undefined
 }
@@ -36,7 +29,8 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
   const expiresMs =
     ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
   const position = messagePosition(context.frame, message)
-  writeValue(context, name, { index: context.index, position, bytes: frame.size(message) + name.length, expiresMs })
+  const bytes = frame.size(message) + name.length
+  writeValue(context, name, { index: context.index, position, bytes, expiresMs, payer: state.usage.payer })
   const shadowed = objectAt(state, name)
   if (shadowed !== undefined) markSharedName(state, shadowed)
   state.totals.published++
@@ -47,7 +41,7 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
 export function writeValue(
   context: ApplyContext,
   name: string,
-  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs'> | undefined,
+  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'payer'> | undefined,
 ): void {
   const store = storeOf(context.state)!
   const value = row && {
@@ -57,6 +51,7 @@ export function writeValue(
     isTombstone: false,
     timestampMs: context.state.wallMs,
     expiresMs: row.expiresMs,
+    payer: row.payer,
   }
   putCompacted(context, store, store.partitions[0]!, name, value)
 }

@@ -30,12 +30,19 @@ export class RedisGroupTotals {
   groups = 0
   consumers = 0
   pending = 0
+  /** The groups of each user who has created any, and their pending entries, for the quotas. */
+  readonly byCreator = new Map<string, { groups: number; pending: number }>()
 
   /** Adds a group with its consumers and pending entries to the totals (`change` 1), or subtracts it (-1). */
-  count({ consumers, pending }: RedisGroup, change: 1 | -1): void {
+  count({ consumers, pending, creator }: RedisGroup, change: 1 | -1): void {
     this.groups += change
     this.consumers += change * consumers.size
+    if (!this.byCreator.has(creator)) this.byCreator.set(creator, { groups: 0, pending: 0 })
+    const ofCreator = this.byCreator.get(creator)!
     this.pending += change * pending.size
+    ofCreator.pending += change * pending.size
+    ofCreator.groups += change
+    if (ofCreator.groups === 0) this.byCreator.delete(creator)
   }
 }
 
@@ -50,15 +57,18 @@ export class RedisGroup {
   offset: number | undefined
   progress = NO_PROGRESS
   /** The user who created the group. Empty if it was created without a user, or before machine version 6. */
-  creator = ''
+  readonly creator: string
   readonly consumers = new Map<string, RedisConsumer>()
   readonly pending = new PendingList()
   readonly #totals: RedisGroupTotals
+  readonly #ofCreator: { pending: number }
 
-  constructor(name: string, totals: RedisGroupTotals) {
+  constructor(name: string, totals: RedisGroupTotals, creator: string) {
     this.name = name
+    this.creator = creator
     this.#totals = totals
     totals.count(this, 1)
+    this.#ofCreator = totals.byCreator.get(creator)!
   }
 
   addConsumer(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): RedisConsumer {
@@ -77,7 +87,7 @@ export class RedisGroup {
   /** Adds a pending entry, or replaces the one with the same id. */
   hold(entry: PendingEntry): void {
     const previous = this.pending.put(entry)
-    if (previous === undefined) this.#totals.pending++
+    if (previous === undefined) this.#countPending(1)
     else if (previous.consumer !== entry.consumer) previous.consumer.pending.remove(entry.id)
     entry.consumer.pending.put(entry)
   }
@@ -87,8 +97,13 @@ export class RedisGroup {
     const entry = this.pending.remove(id)
     if (entry === undefined) return false
     entry.consumer.pending.remove(id)
-    this.#totals.pending--
+    this.#countPending(-1)
     return true
+  }
+
+  #countPending(change: 1 | -1): void {
+    this.#totals.pending += change
+    this.#ofCreator.pending += change
   }
 }
 

@@ -15,8 +15,8 @@ export type ProducerFrame = BatchFrame | Extract<TestFrame, { kind: 'control' }>
 /** No random log names this node. */
 export const BOOT = { node: 'n4', bootId: 1 }
 /** A repeated nonce opens no further session. */
-export function opening(nonce: number): TestFrame {
-  const session = { connection: 1, name: 'p', leaseMs: 1000, detachGraceMs: 0, isLocal: true }
+export function opening(nonce: number, user?: string): TestFrame {
+  const session = { connection: 1, name: 'p', leaseMs: 1000, detachGraceMs: 0, isLocal: true, ...(user && { user }) }
   return { kind: 'node', command: { type: 'openSession', nonce, ...session, ...BOOT } }
 }
 /** The name under which the tests count the outcomes of such a frame. */

@@ -1,0 +1,62 @@
+/**
+ * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message has a payer only if its
+ * publisher has a quota that needs one, so all other messages cost nothing here.
+ */
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { roundedSize, withCharge } from '../../backlog/message-metadata.ts'
+import { type MessageRange, partOf, withMetadata } from '../../backlog/order-key.ts'
+import { type Charge, MESSAGE_OVERHEAD_BYTES } from '../../base/charge.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
+import type { State } from '../state.ts'
+
+/** Returns the user's name if the user has a quota for messages or values. */
+export function payerOf({ users }: State, user: string | undefined): string | undefined {
+  const quotas = user ? users.get(user)?.quotas : undefined
+  if (quotas === undefined) return undefined
+  const { diskBytes, redisKeys, redisBytes, compactedKeys, compactedBytes } = quotas
+  return (diskBytes ?? redisKeys ?? redisBytes ?? compactedKeys ?? compactedBytes) === undefined ? undefined : user
+}
+
+/** Whether the user has the quota `diskBytes`. Only then do queues and uncompacted streams count its messages. */
+export function paysForDisk({ users }: State, user: string | undefined): user is string {
+  return user !== undefined && user !== '' && users.get(user)?.quotas.diskBytes !== undefined
+}
+
+/** Returns the range with the payer of the current frame, if there is one. */
+export function withPayer({ usage: { payer } }: State, range: LoggedRange): LoggedRange {
+  return payer === undefined ? range : { ...range, payer }
+}
+
+/** The bytes that a message counts in a queue. They are rounded up, so that similar messages stay in one range. */
+function bytesInQueue(size: number): number {
+  return roundedSize(size + MESSAGE_OVERHEAD_BYTES)
+}
+
+/** The bytes that a message counts in this many queues and uncompacted streams together. */
+export function bytesOfCopies(size: number, queues: number, streams: number): number {
+  return queues * bytesInQueue(size) + streams * (size + MESSAGE_OVERHEAD_BYTES)
+}
+
+/** Returns the charge for a message in a queue, or undefined if the message does not count. */
+export function chargeInQueue(state: State, payer: string | undefined, size: number): Charge | undefined {
+  return paysForDisk(state, payer) ? state.usage.charge(payer, bytesInQueue(size)) : undefined
+}
+
+/**
+ * Splits a range of the current frame's messages by their charges, which go into their metadata. `first` is the number
+ * of the range's first message in the frame.
+ */
+export function* rangesByCharge(
+  state: State,
+  frame: PublishFrame,
+  first: number,
+  range: MessageRange,
+): IterableIterator<MessageRange> {
+  for (let i = 0; i < range.count; ) {
+    const charge = chargeInQueue(state, state.usage.payer, frame.size(first + i))!
+    let end = i + 1
+    while (end < range.count && bytesInQueue(frame.size(first + end)) === charge.bytes) end++
+    yield withMetadata(partOf(range, i, end - i), withCharge(range.metadata, charge))
+    i = end
+  }
+}

@@ -1,0 +1,91 @@
+/** Checks messages against quotas before they are stored. */
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import type { Quota } from '../../../../wire/model/quotas.ts'
+import { MESSAGE_OVERHEAD_BYTES } from '../../base/charge.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
+import type { Rejection } from '../outcomes.ts'
+import { quotaRejection, roomInQuota } from '../quotas.ts'
+import type { Route, State, Stream } from '../state.ts'
+import { bytesOfCopies } from './payers.ts'
+import { valueQuotasOf } from './streams.ts'
+
+const limitNames = { keys: 'storeKeys', storeBytes: 'storeBytes' } as const
+
+/**
+ * What a series of messages will add to the usage of users and of all stores. Each is checked as if those before it
+ * were stored. A change that adds nothing is accepted above a quota too, so a user can always overwrite and delete.
+ */
+export class PlannedUsage {
+  readonly #state: State
+  readonly #byQuota = new Map<string, number>()
+  readonly #ofStores = { keys: 0, storeBytes: 0 }
+  /** What the values of the message that is being checked add to the quota `diskBytes`. */
+  #valueBytes = 0
+
+  constructor(state: State) {
+    this.#state = state
+  }
+
+  /** Plans the change of the payer's values in a store or a compacted stream. The numbers may be negative. */
+  addValue(payer: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
+    const quotas = valueQuotasOf(stream)
+    this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
+    return quotas && (this.#add(payer, quotas[0], keys) ?? this.#add(payer, quotas[1], bytes))
+  }
+
+  /** Plans the copies of a message in queues and uncompacted streams. Call it after `addValue` for that message. */
+  addCopies(payer: string, size: number, queues: number, streams: number): Rejection | undefined {
+    const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
+    this.#valueBytes = 0
+    return this.#add(payer, 'diskBytes', bytes)
+  }
+
+  /** Plans the growth of a store that has not reserved its keys or bytes. `creator` is empty if no quota applies. */
+  addToStore(creator: string, name: keyof typeof limitNames, more: number): Rejection | undefined {
+    const state = this.#state
+    this.#ofStores[name] += more
+    const most = clusterLimit(state, limitNames[name])
+    if (more <= 0 || state.usage.cluster[name] + this.#ofStores[name] <= most) return this.#add(creator, name, more)
+    const what = name === 'keys' ? 'keys' : 'bytes'
+    return atLimit(state, limitNames[name], `streams and stores would have reserved or used more than ${most} ${what}`)
+  }
+
+  #add(user: string, quota: Quota, more: number): Rejection | undefined {
+    if (more === 0 || this.#state.users.get(user)?.quotas[quota] === undefined) return undefined
+    const key = `${quota} ${user}`
+    const planned = (this.#byQuota.get(key) ?? 0) + more
+    this.#byQuota.set(key, planned)
+    return more > 0 ? quotaRejection(this.#state, user, quota, planned) : undefined
+  }
+}
+
+/**
+ * Returns the end of the messages from `first` on that fit into the payer's quota `diskBytes`, at most `end`, or the
+ * rejection if not even the first one fits. No stream of the route may be compacted.
+ */
+export function endWithinQuota(
+  state: State,
+  payer: string,
+  { queues, streams = [] }: Route,
+  frame: PublishFrame,
+  first: number,
+  end: number,
+): number | Rejection {
+  const room = roomInQuota(state, payer, 'diskBytes')
+  for (let i = first, bytes = 0; i < end; i++) {
+    bytes += bytesOfCopies(frame.size(i), queues.length, streams.length)
+    if (bytes > room) return i > first ? i : quotaRejection(state, payer, 'diskBytes', bytes)!
+  }
+  return end
+}
+
+/**
+ * Rejects a write to a compacted partition in which values wait for a Kafka transaction, once the payer has twice one
+ * of its quotas. Such a write keeps the previous value too, so even overwrites and deletions need a bound.
+ */
+export function pendingValuesRejection(state: State, payer: string): Rejection | undefined {
+  const { quotas } = state.users.get(payer)!
+  const names = ['compactedKeys', 'compactedBytes', 'diskBytes'] as const
+  const exceeded = names.find((name) => state.usage[name].of(payer) > 2 * (quotas[name] ?? Number.POSITIVE_INFINITY))
+  return exceeded && quotaRejection(state, payer, exceeded)
+}

@@ -1,0 +1,96 @@
+/** Keeps the counters of usage.ts current while streams and stores change. */
+import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import { Subtotal } from '../../base/tally.ts'
+import { chargeOfRange, PartitionCharges } from '../../stream/charges.ts'
+import type { CompactedMessages } from '../../stream/compacted.ts'
+import type { Partition } from '../../stream/partition.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
+import { ValueCharges } from '../../stream/value-charges.ts'
+import type { State, Stream } from '../state.ts'
+import { paysForDisk } from './payers.ts'
+
+/**
+ * Updates what the stream counts toward its creator's quotas and the cluster's limits. Call it after a change of its
+ * limits, partitions or bindings.
+ */
+export function recountStream(state: State, stream: Stream): void {
+  recountStore(state, stream)
+  setCount(state, stream, 'partitions', stream.partitions.length)
+  setCount(state, stream, 'streamBindings', stream.bindings.size)
+}
+
+/** Updates the keys and bytes that the stream counts. Call it after a change of its values or delayed messages. */
+export function recountStore(state: State, stream: Stream): void {
+  const { usage, maxKeys, maxBytes, compacted, delayedSums } = stream
+  const { keyed, keyless } = delayedSums
+  const values = countsByUse(stream) ? compacted : undefined
+  // A delayed message is stored when it is due, whatever the limits, so it counts as a new key until then.
+  const keys = values === undefined ? 0 : values.values + keyed.count + keyless.count
+  const bytes =
+    values === undefined ? 0 : values.valueBytes + keyed.bytes + keyed.characters + keyless.bytes + keyless.characters
+  setCount(state, stream, 'keys', usage.reservesKeys ? maxKeys : keys)
+  setCount(state, stream, 'storeBytes', usage.reservesBytes ? maxBytes : bytes)
+}
+
+/**
+ * Whether the keys or bytes that the store has count toward `storeKeys` or `storeBytes`, because it has not reserved
+ * them. Redis's store has limits of its own.
+ */
+export function countsByUse({ usage, name }: Stream): boolean {
+  return !(usage.reservesKeys && usage.reservesBytes) && name !== VALUE_STORE
+}
+
+/** Subtracts a deleted stream and its messages from all counters. Returns the amount of work done. */
+export function uncountStream(state: State, stream: Stream): number {
+  for (const name of ['keys', 'storeBytes', 'partitions', 'streamBindings'] as const) setCount(state, stream, name, 0)
+  let work = stream.usage.delayed?.clear() ?? 0
+  for (const { charges, compacted, next } of stream.partitions) {
+    work += (charges?.releaseBelow(next) ?? 0) + (compacted?.charges?.clear() ?? 0)
+  }
+  return work
+}
+
+function setCount(
+  { usage }: State,
+  stream: Stream,
+  name: 'keys' | 'storeBytes' | 'partitions' | 'streamBindings',
+  count: number,
+): void {
+  const change = count - stream.usage[name]
+  if (change === 0) return
+  stream.usage[name] = count
+  usage[name].add(stream.creator, change)
+  if (name === 'keys' || name === 'storeBytes') usage.cluster[name] += change
+}
+
+/** Counts the range that was just appended to an uncompacted partition, if its payer has the quota `diskBytes`. */
+export function countAppended(state: State, partition: Partition, range: LoggedRange): void {
+  if (paysForDisk(state, range.payer))
+    chargesOf(state, partition).add(range.payer, partition.next, chargeOfRange(range))
+}
+
+export function chargesOf({ usage }: State, partition: Partition): PartitionCharges {
+  partition.charges ??= new PartitionCharges(usage.diskBytes)
+  return partition.charges
+}
+
+/** Counts delayed messages of the stream (`change` is 1), or releases them when they are due (-1). */
+export function countDelayedUsage(state: State, stream: Stream, range: LoggedRange, change: 1 | -1): void {
+  if (countsByUse(stream)) recountStore(state, stream)
+  if (range.payer === undefined) return
+  stream.usage.delayed ??= new Subtotal(state.usage.diskBytes)
+  stream.usage.delayed.add(range.payer, change * chargeOfRange(range))
+}
+
+/** The quotas for the number and the size of the stream's values. An ordinary store counts toward its creator's instead. */
+export function valueQuotasOf({ kind, name }: Stream) {
+  if (kind === 'compacted') return ['compactedKeys', 'compactedBytes'] as const
+  return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
+}
+
+/** Prepares a compacted partition of the stream for values that have a payer. */
+export function ensureValueCharges({ usage }: State, stream: Stream, compacted: CompactedMessages): void {
+  if (compacted.charges !== undefined) return
+  const [keys, bytes] = valueQuotasOf(stream) ?? []
+  compacted.charges = new ValueCharges(usage.diskBytes, keys && usage[keys], bytes && usage[bytes])
+}

@@ -1,0 +1,30 @@
+/** What the current values of a store or a compacted partition count toward the quotas of the users who wrote them. */
+import { MESSAGE_OVERHEAD_BYTES } from '../base/charge.ts'
+import { Subtotal, type Tally } from '../base/tally.ts'
+
+export class ValueCharges {
+  readonly #disk: Subtotal
+  readonly #keys: Subtotal | undefined
+  readonly #bytes: Subtotal | undefined
+
+  /** `keys` and `bytes` are the tallies of the quotas for this kind of value. Ordinary stores have none. */
+  constructor(disk: Tally, keys?: Tally, bytes?: Tally) {
+    this.#disk = new Subtotal(disk)
+    this.#keys = keys && new Subtotal(keys)
+    this.#bytes = bytes && new Subtotal(bytes)
+  }
+
+  /** Counts a value of this size (`change` is 1), or releases it (-1). */
+  count(payer: string, bytes: number, change: 1 | -1): void {
+    this.#disk.add(payer, change * (bytes + MESSAGE_OVERHEAD_BYTES))
+    this.#keys?.add(payer, change)
+    this.#bytes?.add(payer, change * bytes)
+  }
+
+  /** Releases all values. Returns the number of their payers. */
+  clear(): number {
+    this.#keys?.clear()
+    this.#bytes?.clear()
+    return this.#disk.clear()
+  }
+}

@@ -1,0 +1,101 @@
+/** Recounts the usage of quotas from the messages and objects of the state, for invariants.ts. */
+import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
+import { Tally } from '../../../node/machine/base/tally.ts'
+import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
+import { groupsOf } from '../../../node/machine/redis/state/redis.ts'
+import { usageOf } from '../../../node/machine/state/quotas.ts'
+import type { Consumer, State, Stream } from '../../../node/machine/state/state.ts'
+import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
+import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
+import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+
+const OVERHEAD = 64
+const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
+
+export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
+  if (state.usage.payer !== undefined) yield 'a payer between two entries'
+  const counts = new Tally()
+  const users = new Set(
+    [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
+  )
+  const add = (user: string | undefined, quota: Quota, more: number) => user && counts.add(`${user} ${quota}`, more)
+  const addLogged = ({ payer, bytes, count }: LoggedRange) => add(payer, 'diskBytes', bytes + OVERHEAD * count)
+  const cluster = { keys: 0, storeBytes: 0 }
+  for (const stream of state.streams.values()) {
+    const { creator, partitions, bindings, delays, kind, name } = stream
+    const delayed = Object.values(delays).flatMap(({ ranges }) => ranges.toArray())
+    for (const [quota, count] of sharesOf(stream, delayed)) {
+      cluster[quota] += count
+      add(creator, quota, count)
+    }
+    add(creator, 'partitions', partitions.length)
+    add(creator, 'streamBindings', bindings.size)
+    delayed.forEach(addLogged)
+    for (const group of groupsOf(stream).values()) {
+      add(group.creator, 'redisGroups', 1)
+      add(group.creator, 'redisPendingEntries', group.pending.size)
+    }
+    for (const { charges, compacted, first } of users.size > 0 ? partitions : []) {
+      for (const { payer, ends, sizes } of charges?.payers ?? []) {
+        if (!(ends[0]! > first)) yield `the charges for removed messages of '${name}'`
+        for (const size of sizes) add(payer, 'diskBytes', size)
+      }
+      for (const row of compacted?.rows.from(0) ?? []) {
+        if (compacted!.get(row.key) !== row && row.offset < (compacted!.oldestPending?.offset ?? Infinity)) continue
+        add(row.payer, 'diskBytes', row.bytes + OVERHEAD)
+        const prefix = kind === 'compacted' ? 'compacted' : name === VALUE_STORE ? 'redis' : undefined
+        if (prefix !== undefined) add(row.payer, `${prefix}Keys`, 1)
+        if (prefix !== undefined) add(row.payer, `${prefix}Bytes`, row.bytes)
+      }
+    }
+  }
+  if (JSON.stringify(cluster) !== JSON.stringify(state.usage.cluster))
+    yield `the stores, which have ${JSON.stringify(cluster)}`
+  if (users.size === 0) return
+  const { producers, consumerGroups } = kafkaOf(state)
+  for (const { user, partitions, transaction } of [...producers.plain.values(), ...producers.named.values()]) {
+    add(user, 'producers', 1 + partitions.size)
+    transaction?.held.forEach(addLogged)
+  }
+  for (const range of producers.committed) addLogged(range)
+  for (const { creator, offsets } of consumerGroups.byName.values()) {
+    for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
+  }
+  for (const { metadata, count } of queuedRanges(state, consumers)) {
+    add(metadata?.charge?.payer, 'diskBytes', count * (metadata?.charge?.bytes ?? 0))
+  }
+  for (const user of users) {
+    const usage = usageOf(state, user)
+    for (const quota of RECOUNTED) {
+      const count = counts.of(`${user} ${quota}`)
+      if (usage[quota] !== count) yield `the ${quota} of '${user}', counted as ${usage[quota]} instead of ${count}`
+    }
+  }
+}
+
+function sharesOf({ usage, name, maxKeys, maxBytes, compacted }: Stream, delayed: readonly LoggedRange[]) {
+  let [keys, bytes] = [compacted?.values ?? 0, compacted?.valueBytes ?? 0]
+  for (const { count, bytes: size, envelope } of delayed) {
+    keys += count
+    bytes += size + count * (envelope.key ?? envelope.topic).length
+  }
+  return [
+    ['keys', usage.reservesKeys ? maxKeys : name === VALUE_STORE ? 0 : keys],
+    ['storeBytes', usage.reservesBytes ? maxBytes : name === VALUE_STORE ? 0 : bytes],
+  ] as const
+}
+
+function* queuedRanges({ queues, streamDeadLetters }: State, consumers: Iterable<Consumer>): Iterable<MessageRange> {
+  const heaps = streamDeadLetters.streamIds.map((id) => streamDeadLetters.of(id)!.messages.capture())
+  for (const { backlog } of queues.values()) {
+    if (backlog.length === 0) continue
+    const { lists, keyed, possiblePoison, delayed, pending, scheduled } = backlog.capture()
+    heaps.push(...lists.map(({ returned }) => returned), ...possiblePoison, delayed, pending, scheduled)
+    for (const list of [keyed, ...lists.map(({ ready }) => ready)])
+      while (list !== undefined && list.left > 0) yield list.next()
+  }
+  for (const heap of heaps) for (const { range } of heap?.rows() ?? []) yield range
+  for (const { open } of consumers) {
+    for (let row = open.startRow; row < open.endRow; row++) if (open.isOpen(row)) yield open.rangeAt(row, row + 1)
+  }
+}

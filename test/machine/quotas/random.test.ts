@@ -1,0 +1,78 @@
+/**
+ * Random writes of Kafka and Redis by two users whose quotas change. After every entry the invariants recount all
+ * usage, and a machine that was restored from a checkpoint must behave alike.
+ */
+import { expect, it } from 'vitest'
+import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
+import { fc, runs } from '../../support/property.ts'
+import { ProducerClient } from '../kafka/producers/client.ts'
+import { Chooser, withoutUndefined } from '../random/draws.ts'
+import { pipelineFrame, pipelineResultOf, RandomRedisClient } from '../redis/client.ts'
+import { DEAD_LETTERS } from '../support/scene.ts'
+import { quotaScene, refusalsIn } from './scene.ts'
+
+const NAMES = { values: ['u', 'v', 'w'], lists: ['l', 'm', 'q'], streams: ['s', 'x'] }
+const STEPS = 80
+/** No write may take these above their quota. The others also grow by what a transaction has kept or held back. */
+const STRICT: readonly Quota[] = [
+  'redisKeys',
+  'redisBytes',
+  'redisGroups',
+  'redisPendingEntries',
+  'producers',
+  'committedOffsets',
+]
+
+function drawQuotas(random: Chooser) {
+  const values = (quota: Quota) =>
+    quota === 'diskBytes' ? [5000, 50_000] : quota.endsWith('Bytes') ? [0, 700] : [0, 1, 4]
+  return withoutUndefined(
+    Object.fromEntries(LATER_QUOTAS.map((quota) => [quota, random.maybe(0.8, ...values(quota), null, null, null)])),
+  )
+}
+
+function run(seed: number, seen: Set<string>): void {
+  const random = new Chooser(seed)
+  const { world, client, ann, bob, limit, used, declare } = quotaScene(drawQuotas(random))
+  const { machine } = world
+  client.queue('q', 's')
+  declare('c', { compacted: true, bind: ['c', 'x'] })
+  const kafka = new ProducerClient(
+    random,
+    machine,
+    world.open({ user: 'ann', isLocal: true }).session,
+    ['s', 'c', 'd'],
+    true,
+  )
+  const redis = new RandomRedisClient(random, machine, NAMES)
+  for (let step = 0; step < STEPS; step++) {
+    if (random.chance(0.1)) limit(drawQuotas(random), random.oneOf('ann', 'ann', 'bob'))
+    world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
+    const [before, { quotas }] = [machine.users.usage('ann'), machine.users.get('ann')!]
+    const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
+    const pipeline = pipelineFrame(sender, [transaction], 300)
+    sender.sequence += pipeline.topics.length
+    const effects = world.apply(pipeline, ...frames)
+    for (const frame of frames) kafka.learn(frame, effects)
+    redis.learn(effects)
+    redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
+    for (const text of refusalsIn(effects)) seen.add(text.split(' for ')[1]!)
+    for (const quota of STRICT)
+      expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], quotas[quota] ?? Infinity))
+  }
+  // Open transactions time out, and producers are forgotten.
+  for (let i = 0; i < 3; i++) world.advance(8 * 86_400_000)
+  for (const { stream } of machine.streams.allInfo()) client.control({ type: 'deleteStream', stream })
+  for (const queue of machine.queues.names())
+    client.control({ type: queue === DEAD_LETTERS ? 'purgeQueue' : 'deleteQueue', queue })
+  for (const user of ['ann', 'bob']) expect(LATER_QUOTAS.filter((quota) => used(quota, user) !== 0)).toEqual([])
+}
+
+it('usage stays exact and within the quotas, and returns to zero', () => {
+  const seen = new Set<string>()
+  const isComplete = () => LATER_QUOTAS.every((quota) => seen.has(quotaNouns[quota]))
+  const property = fc.property(fc.noBias(fc.nat()), (seed) => run(seed, seen))
+  fc.assert(property, { numRuns: runs(30), endOnFailure: true })
+  for (let seed = 0; seed < 40 && !isComplete(); seed++) run(seed, seen)
+  expect([...seen]).toEqual(expect.arrayContaining(LATER_QUOTAS.map((quota) => quotaNouns[quota])))
+}, 120_000)
