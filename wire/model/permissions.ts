@@ -202,8 +202,23 @@ export function isAllowed(user: Permissions | undefined, need: Need, subject?: s
   if (check === undefined) return hasPlainPermission(user.rights, need as PlainRight)
   const { rights, denied } = user
   for (const { grantedBy, deniedBy } of check.grants) {
-    if (!grantedBy.some((list) => rights[list]?.some((pattern) => grants(pattern, check, subject)))) continue
-    if (!deniedBy.some((list) => denied?.[list]?.some((pattern) => denies(pattern, check, subject)))) return true
+    if (!hasMatch(rights, grantedBy, grants, check, subject)) continue
+    if (denied === undefined || !hasMatch(denied, deniedBy, denies, check, subject)) return true
+  }
+  return false
+}
+
+/** Whether a pattern in one of the lists passes the test. Publishes are checked by it, so it allocates nothing. */
+function hasMatch(
+  of: DeniedPatterns,
+  lists: readonly PatternRight[],
+  test: typeof grants,
+  check: Check,
+  subject?: string,
+): boolean {
+  for (const list of lists) {
+    const patterns = of[list]
+    if (patterns !== undefined) for (const pattern of patterns) if (test(pattern, check, subject)) return true
   }
   return false
 }
@@ -244,7 +259,7 @@ export function isAllowedForSome({ rights, denied }: Permissions, permission: Pa
 }
 
 function grants(pattern: string, check: Check, subject: string | undefined): boolean {
-  if (subject === undefined) return true
+  if (subject === undefined || pattern === '#') return true
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
   // The cluster's own streams hold the data of other protocols, such as all values of Redis.
@@ -424,7 +439,7 @@ export function covers(pattern: string, subject: string): boolean {
   // Most patterns begin with literal text, which decides the usual cases without splitting anything.
   if (pattern[0] !== '*' && pattern[0] !== '#' && pattern[0] !== subject[0]) return false
   if ((pattern.endsWith('.#') || isPrefix(pattern)) && subject.startsWith(pattern.slice(0, -1))) return true
-  const words = withTail(pattern).split('.')
+  const [words, hasPrefix] = [withTail(pattern).split('.'), isPrefix(pattern)]
   // The word indexes in the pattern at which matching can continue after the subject's words so far. A `#` may match no
   // word, so it can be skipped.
   let reached = skipping(words, new Set([0]))
@@ -432,7 +447,7 @@ export function covers(pattern: string, subject: string): boolean {
     const next = new Set<number>()
     for (const at of reached) {
       if (words[at] === '#') next.add(at)
-      else if (words[at] === word || (words[at] === '*' && word !== '#') || beginsWord(words[at], word))
+      else if (words[at] === word || (words[at] === '*' && word !== '#') || (hasPrefix && beginsWord(words[at], word)))
         next.add(at + 1)
     }
     reached = skipping(words, next)
