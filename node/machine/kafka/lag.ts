@@ -15,18 +15,20 @@ export function kafkaLags(state: State): GroupLags {
 }
 
 function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
-  const offsets = Array.from(group.offsets.get(stream.name)!, ([partition, { offset }]) => ({ partition, offset }))
-  offsets.sort((a, b) => a.partition - b.partition)
-  const unread = offsets.map(({ partition, offset }) =>
-    offset < 0 ? 0 : stream.partitions[partition]!.countFrom(offset),
-  )
+  const committed = group.offsets.get(stream.name)!
+  const offsets: { partition: number; offset: number }[] = []
   let oldestMs = Number.POSITIVE_INFINITY
   let [missed, read] = [0, 0]
-  for (const [partition, { offset, progress }] of group.offsets.get(stream.name)!) {
+  for (const [partition, { offset, progress }] of committed) {
+    offsets.push({ partition, offset })
     missed += missedAt(stream.partitions[partition]!, progress, offset)
     read += progress.read
     if (offset >= 0) oldestMs = Math.min(oldestMs, stream.partitions[partition]!.oldestMsFrom(offset))
   }
+  if (offsets.length > 1) offsets.sort((a, b) => a.partition - b.partition)
+  const unread = offsets.map(({ partition, offset }) =>
+    offset < 0 ? 0 : stream.partitions[partition]!.countFrom(offset),
+  )
   return {
     group: group.name,
     stream: stream.name,

@@ -29,16 +29,20 @@ export const fetch: Handler<'Fetch'> = async (request, context) => {
     const errorCode = session.beginIncremental(sessionId, sessionEpoch, isolationLevel)
     if (errorCode !== undefined) return { errorCode }
   } else session.beginFull(sessionEpoch, isolationLevel)
-  for (const { topic: name, partitions } of request.topics) {
-    if (partitions.length === 0) continue
-    const topic = session.topic(name)
-    for (const each of partitions) session.put(topic, each.partition, each.fetchOffset, each.partitionMaxBytes)
-  }
+  putPartitions(session, request)
   if (isIncremental) {
     for (const { topic, partitions } of request.forgottenTopicsData)
       for (const number of partitions) session.remove(topic, number)
   } else session.removeUnnamed()
   return await new ResponseBuilder(request, context, session, isIncremental).build()
+}
+
+function putPartitions(session: FetchSession, request: Request<'Fetch'>): void {
+  for (const { topic: name, partitions } of request.topics) {
+    if (partitions.length === 0) continue
+    const topic = session.topic(name)
+    for (const each of partitions) session.put(topic, each.partition, each.fetchOffset, each.partitionMaxBytes)
+  }
 }
 
 /** Reads the due partitions of a session, and waits for changes until the response has enough records. */
