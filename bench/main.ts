@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
+import { partitionsWorkload } from './partitions/workload.ts'
 import { measureInRounds } from './protocols/rounds.ts'
 import { redisWorkload } from './redis/workload.ts'
 import { sqsWorkload } from './sqs/workload.ts'
@@ -36,7 +37,7 @@ type RowRun = (bench: Bench) => Promise<Row | Row[]>
 
 const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
 
-function rowsOf(workload: Exclude<WorkloadName, ProtocolName>, options: BenchOptions): RowRun[] {
+function rowsOf(workload: Exclude<WorkloadName, ProtocolName | 'partitions'>, options: BenchOptions): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
   switch (workload) {
     case 'failover':
@@ -93,9 +94,14 @@ async function* tryRows(name: string, rows: () => AsyncIterable<Row>, stopped: A
   }
 }
 
+async function* partitionRows(options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
+  for (const topics of options.topics) yield await partitionsWorkload(options, topics, stopped)
+}
+
 async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
   if (isProtocol(name))
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
+  else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)
   else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)
 }
 

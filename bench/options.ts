@@ -26,6 +26,7 @@ const aliases = {
   redis: 'W20',
   publishers: 'W21',
   'cold-publish': 'W22',
+  partitions: 'W23',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -46,6 +47,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'redis',
   'publishers',
   'cold-publish',
+  'partitions',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -170,6 +172,8 @@ export interface BenchOptions {
   readonly largeSizes: readonly number[]
   /** `kafka`: the partitions of the topic, with rows for each. */
   readonly partitions: readonly number[]
+  /** `partitions`: the number of topics and the partitions of each, with one row for each pair. */
+  readonly topics: readonly (readonly [topics: number, partitions: number])[]
   /** `memory`: how long the nodes are idle before and after the load. */
   readonly idleSeconds: number
   /** `soak`: the interval between two kills of a node. */
@@ -219,7 +223,7 @@ Other protocols (${protocolNames.join(', ')}):
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish, partitions
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)
@@ -229,6 +233,7 @@ Single workloads:
   --like=${loadPaths.join(',')}   under-load, memory: without a consumer, and with one
   --large=1048576,16777216   mixed-sizes: body sizes of the other client
   --partitions=1,12 kafka: partitions of the topic
+  --topics=1x10,1x1000,10000x1   partitions: topics, and partitions of each
   --idle=60         memory: idle seconds before and after the load
   --kill-every=300  soak: seconds between kills
   --samples=FILE    prints the report of an earlier soak, which may have been interrupted`
@@ -265,6 +270,7 @@ const definitions = {
   like: { type: 'string', default: loadPaths.join(',') },
   rate: { type: 'string' },
   partitions: { type: 'string', default: '1,12' },
+  topics: { type: 'string', default: '1x10,1x1000,10000x1' },
   large: { type: 'string', default: '1048576,16777216' },
   idle: { type: 'string', default: '60' },
   'kill-every': { type: 'string', default: '300' },
@@ -340,6 +346,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     loads: split(values.load).map((text) => integer('load', text)),
     rate: values.rate === undefined ? undefined : integer('rate', values.rate),
     partitions: nonEmptyList('partitions', values.partitions).map((text) => integer('partitions', text)),
+    topics: nonEmptyList('topics', values.topics).map(topicsOf),
     largeSizes: nonEmptyList('large', values.large).map((text) => integer('large', text)),
     idleSeconds: integer('idle', values.idle, 0),
     killEverySeconds: integer('kill-every', values['kill-every']),
@@ -375,6 +382,12 @@ function loadPath(text: string): LoadPath {
   const name = findWorkload(loadPaths, text)
   if (name === undefined) throw new Error(`--like: choose from ${loadPaths.join(', ')}, not '${text}'`)
   return name
+}
+
+function topicsOf(text: string): [topics: number, partitions: number] {
+  const parts = text.split('x')
+  if (parts.length !== 2) throw new Error(`--topics: '${text}' must have the form TOPICSxPARTITIONS`)
+  return [integer('topics', parts[0]!), integer('topics', parts[1]!)]
 }
 
 function featureName(text: string): FeatureName {

@@ -54,6 +54,12 @@ it('publishers has many clients, and cold-publish a fixed number of messages', a
   for (const { runs } of rows) expect(runs[0]!['msgs/s']).toBeGreaterThan(0)
 })
 
+it('partitions measures records, a restart and the idle node', async () => {
+  const { rows } = await bench('partitions', '--topics=2x600', '--messages=20', '--run-mib=1')
+  expect(rows.map(({ name }) => name)).toEqual(['partitions, 2 × 600'])
+  for (const name of ['without session µs', 'start s', 'open files']) expect(rows[0]!.runs[0]![name]).toBeGreaterThan(0)
+})
+
 it('redis and sqs compare the chosen loads with another build, and count log entries', async () => {
   const other = `build:${checkout('8.8.8')}`
   const only = '--only=INCR,singly with 64,empty queue'
