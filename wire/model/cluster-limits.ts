@@ -17,7 +17,10 @@ interface Definition {
   readonly byDefault?: number
   /** The highest value that an operator may set. test/machine/highest-limits.test.ts fills the state up to it. */
   readonly highest: number
-  /** The approximate memory that each node needs for one item, bytes. 0 if the limit counts bytes on disk, or time. */
+  /**
+   * The memory that each node needs for one item with a name of 20 characters, bytes, as measured on the heap. 0 if the
+   * limit counts bytes on disk, or time.
+   */
   readonly memoryEach: number
 }
 
@@ -30,21 +33,21 @@ function bytes(description: string, fixed: () => number): Definition {
 }
 
 export const clusterLimits = {
-  queues: count('queues', 'queuesMax', 200_000, 3_000),
+  queues: count('queues', 'queuesMax', 200_000, 3_100),
   partitions: { ...count('partitions of all streams and stores', 'partitionsMax', 50_000, 4_000), byDefault: 10_000 },
-  streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 600), byDefault: 20_000 },
+  streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 520), byDefault: 20_000 },
   storeKeys: count('keys of all stores and of streams with keys', 'keysMax', 4_000_000, 330),
   storeBytes: bytes('values of all stores', () => limits.latestBytesMax),
   compactedKeys: count('keys of all compacted Kafka topics', 'compactedKeysMax', 4_000_000, 330),
   compactedBytes: bytes('values of all compacted Kafka topics', () => limits.compactedBytesMax),
   redisKeys: { ...count("Redis's strings and hashes", 'keysMax', 4_000_000, 330), fixed: () => defaults.maxKeys },
   redisBytes: bytes("values of Redis's strings and hashes", () => defaults.maxBytes),
-  redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 1_000),
-  redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 150),
-  dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 100),
-  consumerGroups: count('Kafka consumer groups', 'consumerGroupsMax', 50_000, 1_500),
-  committedOffsets: count('committed offsets of all Kafka consumer groups', 'committedOffsetsMax', 1_000_000, 200),
-  producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 1_000_000, 400),
+  redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 500),
+  redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 140),
+  dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 90),
+  consumerGroups: count('Kafka consumer groups', 'consumerGroupsMax', 50_000, 1_450),
+  committedOffsets: count('committed offsets of all Kafka consumer groups', 'committedOffsetsMax', 1_000_000, 130),
+  producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 1_000_000, 360),
   transactionMs: {
     description: 'longest timeout of a Kafka transaction',
     unit: 'ms',
