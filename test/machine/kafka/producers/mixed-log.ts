@@ -17,7 +17,7 @@ import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
-import { labelOf, OPENING, ProducerClient } from './client.ts'
+import { labelOf, OPENING, opening, ProducerClient } from './client.ts'
 
 /**
  * Adds frames of producers at the ends of the log's entries, so that all ids stay the same. They use the log's streams,
@@ -38,9 +38,12 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
     expectEqual(machine.inspect(brokenInvariants), [])
   }
   const [first, ...others] = entriesOf(log, 1)
-  apply(first!, [OPENING])
-  const session = generateId(1, frameCount(viewOf(first!)))
-  const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y'], true)
+  const [session, other] = [0, 1].map((i) => generateId(1, frameCount(viewOf(first!)) + i)) as [number, number]
+  // The log begins with a queue that is bound to all topics. While it is, no stream accepts a stored batch.
+  const command = { type: 'unbind', queue: 'b.c', pattern: '#' } as const
+  const unbinding = { kind: 'control', session: other, epoch: other, sequence: 1, seen: 0, command } as const
+  apply(first!, random.chance(0.5) ? [OPENING, opening(20), unbinding] : [OPENING])
+  const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y', 'own'], true)
   for (const entry of others) {
     const frames = random.chance(0.7) ? client.draw() : []
     apply(entry, frames)
