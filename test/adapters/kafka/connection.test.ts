@@ -141,7 +141,8 @@ describe('a login', () => {
 
   it('gets the errors of the real request from validateOnly, which changes nothing', async () => {
     const { client: owner } = await userWith({ rights: { queues: ['#'], publish: ['#'], subscribe: ['#'] } })
-    const { client } = await userWith({ rights: { queues: ['#'] } })
+    const { admin, client } = await userWith({ rights: { queues: ['#'] } })
+    await admin.admin.setLimit('partitions', 1_000)
     const [full, empty] = [newName(), newName()]
     for (const topic of [full, empty]) await owner.createTopic(topic)
     await owner.produce(full, [{ key: 'a' }])
