@@ -47,7 +47,7 @@ export const clusterLimits = {
   dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 90),
   consumerGroups: count('Kafka consumer groups', 'consumerGroupsMax', 50_000, 1_450),
   committedOffsets: count('committed offsets of all Kafka consumer groups', 'committedOffsetsMax', 1_000_000, 130),
-  producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 1_000_000, 360),
+  producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 500_000, 360),
   transactionMs: {
     description: 'longest timeout of a Kafka transaction',
     unit: 'ms',
