@@ -129,7 +129,7 @@ const needs: Readonly<Record<ControlCommand['type'], Check>> = {
   // A Kafka producer belongs to its user. kafka/commands/producers.ts checks that, and the permissions for streams and
   // groups.
   initProducer: (state, session) =>
-    state.rules.checksAllProducers ? deny(state, session, 'manage') && deny(state, session, 'write') : undefined,
+    state.rules.checksProducerIds ? deny(state, session, 'manage') && deny(state, session, 'write') : undefined,
   addToTransaction: nothing,
   commitInTransaction: nothing,
   endTransaction: nothing,

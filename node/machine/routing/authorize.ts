@@ -135,12 +135,7 @@ export function publishAuthorizer(
   }
   const denyExchange = (name: string): Rejection | undefined =>
     name.length > limits.nameBytesMax || user?.mayPublish(name) ? undefined : deny(state, session, 'publishTo', name)
-  /** The routing key of a default exchange names a queue, a store or a stream. */
-  const denyNamed = (name: string): Rejection | undefined => {
-    const stream = state.rules.checksAllProducers ? state.streams.get(name) : undefined
-    const isAppend = stream !== undefined && stream.kind !== 'store'
-    return isAppend ? denyAppend(state, session, name) : denyQueue(state, session, 'write', name)
-  }
+  const denyNamed = (name: string) => denyQueue(state, session, 'write', name)
   /**
    * If exchanges pass a message on to `amq.topic`, each of its routing keys becomes a topic, and needs the permission
    * to publish.
@@ -154,7 +149,7 @@ export function publishAuthorizer(
   }
   return (destination) => {
     const queue = destinedQueue(destination)
-    if (queue !== undefined) return denyQueue(state, session, 'write', queue)
+    if (queue !== undefined) return denyNamed(queue)
     const target = destinedExchange(destination)
     if (target === undefined) return denyTopic(destination)
     const { exchange, keys } = target

@@ -83,7 +83,7 @@ it('a stream needs permissions for its name, and its consumers end when they los
   const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const root = await mesh.client('n1', { token: 'root-token' })
   await root.admin.setUser('root', { tokens: tokensOf('root'), rights: { admin: true } })
-  await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['stream.#'], publish: ['stream.#'] } })
+  await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['stream.#'] } })
   await root.stream('secret').declare({ retention: 'forever' })
   const connection = await amqp.connect(`amqp://${ANN}@127.0.0.1:${mesh.node('n1').amqpPort}`, NO_DELAY)
   const own = await (await (await Scene.on(connection.setMaxListeners(0))).declare()).fill(2)

@@ -43,7 +43,7 @@ it('machine version 5 rejects the new lists and prefixes, and keeps its error te
 
 it.each([
   [5, ['none', 'ok']],
-  [6, ['Forbidden', 'Forbidden']],
+  [6, ['none', 'Forbidden']],
 ])('in version %i, a default exchange without publish and a producer id without write get %j', (version, expected) => {
   const { root, ann, change, code } = scene({ queues: ['s'] }, version)
   root.control({ type: 'declareStream', stream: 's', retention: {} })

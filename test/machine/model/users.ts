@@ -20,7 +20,6 @@ import { endConsumer, isTarget } from './queues.ts'
 import { has, mayDelete, mayHaveLettersOf, mayPublishTo } from './rights.ts'
 import type { ModelCommand } from './state.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
-import { isStore } from './stream-keys.ts'
 import { mayUseStream } from './streams.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
@@ -104,13 +103,7 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
   const { exchange, keys } = way
   const names = namedQueues(model, exchange, keys)
-  const mayReach = (name: string) => {
-    const stream = model.streamNamed(name)
-    if (model.machineVersion < 6 || stream === undefined || isStore(stream))
-      return mayUse(model, session, 'write', name)
-    return has(model, session, 'write', name, 'stream') && mayPublishTo(model, session, name, 'stream')
-  }
-  if (names !== undefined) return names.every(mayReach)
+  if (names !== undefined) return names.every((name) => mayUse(model, session, 'write', name))
   if (exchange !== TOPICS && !mayPublishTo(model, session, exchange)) return false
   const arrives =
     model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
@@ -303,7 +296,11 @@ export function setUser(
 ): CommandResult | undefined {
   const { accessKeys = {}, denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
-  if (model.machineVersion < 6 && Object.keys(quotas).some((quota) => /^(disk|stream|compacted|redis|committed|producers)/.test(quota))) return rejected('Validation')
+  if (
+    model.machineVersion < 6 &&
+    Object.keys(quotas).some((quota) => /^(disk|stream|compacted|redis|committed|producers)/.test(quota))
+  )
+    return rejected('Validation')
   if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')
   const isHash =
     password === undefined ||
