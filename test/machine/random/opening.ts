@@ -127,7 +127,21 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...(random.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
   if (random.chance(0.4)) yield* beyondQuotas(model)
-  if (model.machineVersion >= 6 && random.chance(0.5)) yield* newSession(model, 'n1', 'ann', [dividedUser(random)])
+  if (model.machineVersion < 6 || random.chance(0.3)) return
+  yield* newSession(model, 'n1', 'ann', [
+    dividedUser(random),
+    { type: 'setUser', user: 'bob', quotas: { connections: null } },
+  ])
+  // Declarations of what mostly exists, which need no permission to configure.
+  yield* newSession(model, 'n2', 'bob', [
+    { type: 'declareQueue', queue: 'a' },
+    { type: 'configureQueue', queue: 'a', settings: { deadLetter: 'e' }, mustMatch: random.chance(0.3) },
+    { type: 'bind', queue: 'f', pattern: 'x.z' },
+    { type: 'declareExchange', exchange: 'x', kind: 'direct' },
+    { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
+    { type: 'declareStream', stream: 's', retention: { ageMs: 1, bytes: 1, count: 1 }, ifAbsent: random.chance(0.3) },
+    { type: 'declareGroup', stream: 's', queue: 's.g' },
+  ])
 }
 
 /** The newest session declares two streams. One of them gets a batch now, which may be sealed, and another one after a long delay. */
