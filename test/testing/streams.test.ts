@@ -150,6 +150,7 @@ describe('a stream', () => {
   it('rejects bad input with an error that names the cause', async () => {
     await client.queue('jobs').declare()
     await orders.declare({ retention: 'forever' })
+    await client.admin.setLimit('partitions', 1_000)
     const missing = client.stream('missing')
     const calls: [call: () => Promise<unknown>, code: string, message: RegExp][] = [
       [() => client.stream('jobs').declare({ retention: 'forever' }), 'Precondition', /name of a queue/],

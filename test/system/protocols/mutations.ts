@@ -16,7 +16,7 @@ export const mutations: readonly Mutation[] = [
     "  if (duplicateOrRejection !== undefined && 'code' in duplicateOrRejection) {",
   ]),
   mutate('fetch the records of aborted transactions', 'read_committed shows only committed records', [
-    'node/adapters/kafka/partitions/fetch.ts',
+    'node/adapters/kafka/partitions/partition-fetch.ts',
     'withAborted: !this.#isCommitted',
     'withAborted: true',
   ]),
