@@ -72,13 +72,12 @@ it('A user publishes to, subscribes to and sees only the channels of its permiss
     redis.spublish('other.news', 'a'),
     redis.subscribe('cat.news', 'other.news'),
     redis.ssubscribe('other.news'),
-    redis.psubscribe('other.*'),
   ]
   for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
   expect(await redis.pubsub('CHANNELS')).toEqual(['cat.news'])
   expect(await redis.pubsub('NUMSUB', 'other.news', 'cat.news')).toEqual(['other.news', 0, 'cat.news', 1])
 
-  await listener.psubscribe('*.news')
+  await listener.psubscribe('*.news', 'other.x*')
   const first = once(listener, 'pmessage')
   expect([await operator.publish('other.news', 'private'), await redis.publish('cat.news', 'own')]).toEqual([1, 2])
   expect(await first).toEqual(['*.news', 'cat.news', 'own'])

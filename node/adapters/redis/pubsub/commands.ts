@@ -1,7 +1,7 @@
 /** The Pub/Sub commands, which are built on broadcasts. Channels belong to no database. */
 
 import { limits } from '../../../../wire/limits.ts'
-import { isAllowedForSome, missingPermission, type Permissions } from '../../../../wire/model/permissions.ts'
+import { missingPermission } from '../../../../wire/model/permissions.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import { type Args, word } from '../arguments.ts'
 import { Aggregate, type Reply } from '../codec/replies.ts'
@@ -27,15 +27,6 @@ function forbidden(user: string, permission: 'publish' | 'subscribe', channel: B
   return new Refusal(`NOPERM this user has no permissions to access the ${quoted(channel)} channel: ${cause}`)
 }
 
-/**
- * Whether the user may subscribe to some channel that begins like the glob. Each message is checked again with its own
- * channel.
- */
-function mayMatch(user: Permissions | undefined, glob: Buffer): boolean {
-  const prefix = /^[\w:-]+(?:\.[\w:-]+)*/.exec(glob.toString('latin1'))?.[0]
-  return user === undefined || isAllowedForSome(user, 'subscribe', prefix === undefined ? '#' : `${prefix}*`)
-}
-
 function checkPattern(pattern: Buffer): void {
   if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
@@ -58,14 +49,10 @@ function subscribe(kind: ListenerKind): Command {
       }
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
-        const isAllowed =
-          kind === 'pattern'
-            ? mayMatch(services.host.access.permissionsOf(user), name)
-            : services.host.may(session, 'subscribe', channelOf(name))
-        if (isAllowed) continue
-        const subject = kind === 'pattern' ? name.toString() : channelOf(name)
-        services.host.auditOf(session)?.rejected({ action: 'listen', subject }, 'Forbidden')
-        throw forbidden(user, 'subscribe', name)
+        else if (!services.host.may(session, 'subscribe', channelOf(name))) {
+          services.host.auditOf(session)?.rejected({ action: 'listen', subject: channelOf(name) }, 'Forbidden')
+          throw forbidden(user, 'subscribe', name)
+        }
       }
       if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
         throw error(`a connection may have ${PATTERNS_MAX} patterns`)

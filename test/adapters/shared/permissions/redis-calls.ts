@@ -125,7 +125,6 @@ export const redisCalls: Calls = {
   WATCH: [[value], alone('WATCH KEY')],
   SUBSCRIBE: [[], alone('SUBSCRIBE CHANNEL')],
   SSUBSCRIBE: [[], alone('SSUBSCRIBE CHANNEL')],
-  PSUBSCRIBE: [[], alone('PSUBSCRIBE CHANNEL')],
   SCAN: [
     [value],
     async ({ redis }, { object }) => listed(await redis.scan(0, 'MATCH', object, 'COUNT', 10_000), object),
