@@ -371,7 +371,9 @@ function denyDeadLetterTarget(state: State, session: Session, { settings }: Fiel
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
-  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write')
+  // An import denies the common dead-letter queue together with those hosts, but every queue may dead-letter to it.
+  const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
+  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
   if (exchange === '')
     return key === '#' ? deny(state, session, 'write', '#') : denyOnQueue(state, session, 'write', key)

@@ -31,7 +31,8 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const targets = targetsOf(host, policy)
   if (typeof targets === 'string') return invalid(targets)
   const forwards = Object.keys(targets).length > 0
-  const rejection = forwards ? denyForwarding(state, session, host) : undefined
+  // An admin could grant itself the missing permissions, and usually lacks some virtual hosts.
+  const rejection = forwards ? deny(state, session, 'admin') && denyForwarding(state, session, host) : undefined
   if (rejection !== undefined) return rejection
   state.walked += state.policies.of(host.name).length
   const regex = Regex.compile(policy.pattern)

@@ -65,11 +65,16 @@ export function denyOwnTopic(state: State, session: Session, stream: string): Re
 
 /**
  * Returns a rejection unless the session has the permission for all names in the virtual host `/`. Unlike a check of
- * the pattern `#`, it passes even if whole other virtual hosts are denied to the user.
+ * the pattern `#`, it passes even if whole other virtual hosts or the name `ignored` are denied to the user.
  */
-export function denyInRoot(state: State, session: Session, permission: 'write' | 'publish'): Rejection | undefined {
+export function denyInRoot(
+  state: State,
+  session: Session,
+  permission: 'write' | 'publish',
+  ignored?: string,
+): Rejection | undefined {
   const { rights = {}, denied = {} } = state.users.get(session.user) ?? {}
-  const isInRoot = (pattern: string) => !isHostPattern(pattern, state.exchanges.virtualHosts)
+  const isInRoot = (pattern: string) => !isHostPattern(pattern, state.exchanges.virtualHosts) && pattern !== ignored
   const inRoot = Object.entries(denied).map(([list, patterns]) => [list, patterns?.filter(isInRoot)])
   const isGranted = isAllowed({ rights, denied: Object.fromEntries(inRoot) }, permission, '#')
   return isGranted ? undefined : deny(state, session, permission, '#')

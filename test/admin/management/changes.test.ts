@@ -1,6 +1,8 @@
 /** The routes of the management API that deployment tools use, on one node with users. */
+
 import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { isAllowed } from '../../../wire/model/permissions.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, WITH_AMQP } from './api-client.ts'
@@ -194,6 +196,56 @@ describe('a caller', () => {
     expect(['a.x', 'a.x.y', 'ab', 'b.a.x'].filter((name) => shown.test(name))).toEqual(['a.x', 'a.x.y'])
     await api('DELETE', 'vhosts/b')
     expect(await status('PUT', 'queues/%2F/b.q', {}, 'wide:wide secret')).toBe(401)
+  })
+
+  it('gets none of several virtual hosts that are added at once, and can still use dead letters in /', async () => {
+    const { admin } = await mesh.client('n1', { user: 'root', password: 'root secret' })
+    await admin.setUser('own', { password: 'own secret', rights: { queues: ['#'] } })
+    await Promise.all(['p1', 'p2'].map((vhost) => api('PUT', `vhosts/${vhost}`)))
+    const hosts = (await get('users/own/permissions')).map(({ vhost }: { vhost: string }) => vhost)
+    expect(hosts.filter((vhost: string) => /^p\d/.test(vhost))).toEqual([])
+    await (await channelIn('%2F', 'own:own secret')).assertQueue('retries', { deadLetterExchange: '' })
+    const policy = { pattern: '^none$', definition: { 'dead-letter-exchange': 'dlx' } }
+    expect(await status('PUT', 'policies/%2F/forwards', policy)).toBe(201)
+  })
+
+  it("keeps its denials for other virtual hosts, Kafka's ACLs and its subscriptions when one host changes", async () => {
+    const { admin } = await mesh.client('n1', { user: 'root', password: 'root secret' })
+    await api('PUT', 'vhosts/one')
+    const rights = { queues: ['#'], read: ['#group:g'], subscribe: ['#'] }
+    await admin.setUser('mixed', { rights, denied: { queues: ['#.payroll'], read: ['#stream:secret'] } })
+    const current = async () => (await admin.users()).find(({ user }) => user === 'mixed')!
+    await api('PUT', 'permissions/one/mixed', ALL)
+    expect(isAllowed(await current(), 'subscribe', '#.error')).toBe(true)
+    await api('DELETE', 'permissions/%2F/mixed')
+    const user = await current()
+    expect(['one.jobs', 'one.payroll', 'jobs'].map((name) => isAllowed(user, 'read', name))).toEqual([
+      true,
+      false,
+      false,
+    ])
+    expect([user.rights.read, user.denied?.read]).toEqual([
+      expect.arrayContaining(['#group:g']),
+      expect.arrayContaining(['#stream:secret']),
+    ])
+    await admin.setUser('sender', { rights: { publish: ['#'] } })
+    expect([
+      await status('DELETE', 'permissions/%2F/sender'),
+      await status('DELETE', 'permissions/%2F/sender'),
+    ]).toEqual([204, 404])
+  })
+
+  it('keeps its stored password when a tool sets the same one again', async () => {
+    const { admin } = await mesh.client('n1', { user: 'root', password: 'root secret' })
+    const storedAfter = async (password: string) => {
+      await api('PUT', 'users/again', { password, tags: '' })
+      return (await admin.exportDefinitions()).users!.find(({ user }) => user === 'again')!.password
+    }
+    const first = await storedAfter('one secret')
+    expect([(await storedAfter('one secret')) === first, (await storedAfter('two secret')) === first]).toEqual([
+      true,
+      false,
+    ])
   })
 
   it('keeps its password when a tool sends its row back', async () => {

@@ -160,3 +160,11 @@ it("a writer's XADD keeps the default retention of a Kafka topic", () => {
   change({ rights: { configure: ['s'] } })
   expect(add()).toEqual(['ok', undefined])
 })
+
+it('a denial of new streams also stops XADD from creating one', () => {
+  const { root, ann, redis, change } = scene({ queues: ['#'], publish: ['#'] })
+  root.control({ type: 'declareStream', stream: 'old', retention: {} })
+  change({ denied: { configure: ['#new-stream:#'] } })
+  const codes = ['old', 'new'].map((name) => redis(ann, { type: 'append', name, count: 1, creates: true }))
+  expect(codes).toEqual(['ok', 'Forbidden'])
+})

@@ -29,7 +29,7 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
   }
   const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
   const mayForward = (['read', 'write', 'publish'] as const).every((right) => has(model, session, right, names))
-  if (forwards && !mayForward) return rejected('Forbidden')
+  if (forwards && !mayForward && !has(model, session, 'admin')) return rejected('Forbidden')
   const { pattern, definition, applyTo = 'all', priority = 0, amqpOnly = false } = command
   if (pattern === '(') return rejected('Validation')
   const isByOperator = forwards && !has(model, session, 'admin')

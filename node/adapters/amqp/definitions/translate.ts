@@ -32,7 +32,7 @@ export async function translate(
   file: RabbitFile,
   current: Definitions,
   keepsOpen: boolean,
-  counter?: StepCounter,
+  { counter, closesNewHosts = false }: { readonly counter?: StepCounter; readonly closesNewHosts?: boolean } = {},
 ): Promise<Translation> {
   const omissions: Omission[] = []
   const existing = current.virtualHosts ?? []
@@ -54,7 +54,7 @@ export async function translate(
     return { exchange, ...topology.exchanges.get(exchange), boundTo }
   })
   const newPrefixes = virtualHosts.filter((name) => !existing.includes(name)).map(prefixOf)
-  const context = { hosts, prefixes, newPrefixes, existing: current.users ?? [], keepsOpen, omissions }
+  const context = { hosts, prefixes, newPrefixes, existing: current.users ?? [], keepsOpen, closesNewHosts, omissions }
   const users = await translateUsers(file.users, context)
   for (const host of hosts) {
     for (const { component, name } of host.file.parameters)

@@ -38,6 +38,8 @@ export interface UserContext {
   readonly existing: readonly User[]
   /** True: no user is imported, since the first one would end anonymous access. */
   readonly keepsOpen: boolean
+  /** True: the new virtual hosts are closed to all existing users but admins, and not only to those of RabbitMQ. */
+  readonly closesNewHosts?: boolean
   readonly omissions: Omission[]
 }
 
@@ -65,7 +67,7 @@ export async function translateUsers(users: readonly FileUser[], context: UserCo
     }
     if (user !== undefined)
       omit('it exists already, and keeps its password and its permissions in existing virtual hosts')
-    const changes = changesForNewHosts(known, permissions, context.newPrefixes, omit)
+    const changes = changesForNewHosts(known, permissions, context, omit)
     if (changes !== undefined) translated.push(Promise.resolve(changes))
   }
   return await Promise.all(translated)
@@ -123,17 +125,17 @@ function digestOf({ password, password_hash: hash, hashing_algorithm: hashing }:
 /**
  * Returns an existing user with its permissions adjusted to the new virtual hosts, whose names its wildcards would also
  * match. A user from an earlier import gets exactly what the file grants there. Any other user was created by the
- * operator, so it is only reported, and the result is undefined.
+ * operator, so without `closesNewHosts` it is only reported, and the result is undefined.
  */
 function changesForNewHosts(
   known: User,
   wanted: PatternPermissions,
-  newPrefixes: readonly string[],
+  { newPrefixes, closesNewHosts }: UserContext,
   omit: (reason: string) => void,
 ): User | undefined {
   const { rights = {}, denied = {} } = known
   if (newPrefixes.length === 0) return undefined
-  if (!WRAPPED_PASSWORD_HASH.test(known.password ?? '')) {
+  if (!WRAPPED_PASSWORD_HASH.test(known.password ?? '') && (!closesNewHosts || rights.admin)) {
     const reached = newPrefixes
       .map(allOf)
       .filter((all) => PERMISSIONS.some((permission) => isAllowed({ rights, denied }, permission, all)))

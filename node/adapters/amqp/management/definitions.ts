@@ -2,7 +2,6 @@
 
 import type { Definitions } from '../../../../client/index.ts'
 import { builtInExchanges, type ExchangeSettings, type ExchangeSource } from '../../../../wire/model/exchange.ts'
-import { type Permissions, permissionsText } from '../../../../wire/model/permissions.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { type Omission, readRabbitFile, translate } from '../definitions/translate.ts'
@@ -10,7 +9,8 @@ import { RABBITMQ_VERSION } from '../server-properties.ts'
 import { type Binding, rowsOf, topicBindings } from './bindings.ts'
 import { allHosts, type Call, hostNamed, hostOf, one, type Reply, stored } from './call.ts'
 import { exchangeRow } from './exchanges.ts'
-import { permissionRows } from './permissions.ts'
+import { withAdditions } from './permission-mapping.ts'
+import { change, permissionRows } from './permissions.ts'
 import { policyRow } from './policies.ts'
 import { userRow } from './users.ts'
 
@@ -47,35 +47,38 @@ export async function importDefinitions(call: Call, vhost?: string): Promise<Rep
 }
 
 /** Imports definitions in RabbitMQ's format, and returns what was left out. */
-export async function importFile(
-  { client, services }: Call,
-  json: Call['body'],
-  vhost?: string,
-): Promise<readonly Omission[]> {
-  const current = await client.admin.exportDefinitions()
-  const { definitions: translated, omissions } = await translate(
-    readRabbitFile(json, vhost),
-    current,
-    services.access.isOpen,
-    {
-      steps: 0,
-    },
-  )
-  // Users whose permissions stay as they are would only fill the audit log.
-  const textOf = ({ rights = {}, denied = {} }: Partial<Permissions>) => permissionsText({ rights, denied })
-  const before = new Map(current.users?.map((each) => [each.user, textOf(each)]))
-  const definitions = {
-    ...translated,
-    users: translated.users.filter((each) => before.get(each.user) !== textOf(each)),
-  }
-  await client.admin.importDefinitions(definitions, { dryRun: true })
+export async function importFile(call: Call, json: Call['body'], vhost?: string): Promise<readonly Omission[]> {
+  const { admin } = call.client
+  const file = readRabbitFile(json, vhost)
+  const translateFor = (current: Definitions, users = file.users) =>
+    translate({ ...file, users }, current, call.services.access.isOpen, { counter: { steps: 0 }, closesNewHosts: true })
+  const current = await admin.exportDefinitions()
+  const { definitions: translated, omissions } = await translateFor(current)
+  await admin.importDefinitions(translated, { dryRun: true })
   // Existing users who are not admins are updated first. If the import is interrupted, their previous permissions then
   // do not give them access to a new virtual host.
-  const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
-  const users = definitions.users.filter(({ user }) => others.has(user))
-  if (users.length > 0) await client.admin.importDefinitions({ users })
-  await client.admin.importDefinitions(definitions)
+  const others = current.users?.filter(({ rights }) => !rights?.admin)
+  await addPatterns(call, others, translated.users)
+  const known = new Set(current.users?.map(({ user }) => user))
+  await admin.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
+  if (translated.virtualHosts.every((name) => current.virtualHosts?.includes(name))) return omissions
+  // This updates the admins, and those users who have got wildcards from other requests in the meantime.
+  const isImported = (name: string) => !known.has(name) && translated.users.some(({ user }) => user === name)
+  const users = (await admin.exportDefinitions()).users?.filter(({ user }) => !isImported(user)) ?? []
+  await addPatterns(call, users, (await translateFor({ ...current, users }, [])).definitions.users)
   return omissions
+}
+
+/**
+ * Gives existing users the patterns that the import adds for new virtual hosts. Tools send many requests at once, so
+ * writing whole lists would undo the changes of the other requests.
+ */
+async function addPatterns(call: Call, before: Definitions['users'], after: Definitions['users']): Promise<void> {
+  const wanted = new Map(after?.map((each) => [each.user, each]))
+  for (const previous of before ?? []) {
+    const changed = wanted.get(previous.user)
+    if (changed !== undefined) await change(call, previous.user, (user) => withAdditions(user, previous, changed))
+  }
 }
 
 /** Returns the sections of the file whose items belong to a virtual host: those of `only`, or else of all. */

@@ -59,8 +59,10 @@ export function withExpressions(
     [new Host(file, prefixes, omissions, { steps: 0 })],
     prefixes,
   )
-  const isInHost = (pattern: string) => prefixIn(splitKind(pattern)[1], prefixes) === host.prefix
-  const [rights, denied] = [listsOf(user.rights), listsOf(user.denied)]
+  const isInHost = (pattern: string) => prefixIn(pattern, prefixes) === host.prefix
+  // Patterns with a kind stand for Kafka's ACLs. The expressions do not show them, and so do not replace them.
+  const [rights, denied] = [listsOf(user.rights, isPlain), listsOf(user.denied, isPlain)]
+  const previouslyDenied = listsOf(denied)
   const [wantedRights, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
   const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
   for (const list of LISTS) {
@@ -74,11 +76,18 @@ export function withExpressions(
     rights[list] = [...new Set([...kept, ...wantedRights[list]])]
     denied[list] = [...new Set([...denied[list].filter((each) => !isInHost(each)), ...added])]
   }
-  if (host.prefix !== undefined) {
+  if (host.prefix === undefined) {
+    // A denial that begins with a wildcard also restricts the other virtual hosts that the user keeps.
+    const elsewhere = LISTS.flatMap((list) => rights[list]).filter((each) => !isInHost(each))
+    for (const list of LISTS) {
+      const stays = previouslyDenied[list].filter((each) => elsewhere.some((kept) => sharesNames(each, kept)))
+      denied[list] = [...new Set([...denied[list], ...stays])]
+    }
+  } else {
     // The wildcards of `/` also match the names in this virtual host, so they are denied unless all of it is wanted.
     const all = allOf(host.prefix)
-    for (const list of [...finePermissions, 'publish', 'subscribe'] as const) {
-      const sources = list === 'publish' || list === 'subscribe' ? rights[list] : [...rights.queues, ...rights[list]]
+    for (const list of [...finePermissions, 'publish'] as const) {
+      const sources = list === 'publish' ? rights[list] : [...rights.queues, ...rights[list]]
       const isReached = sources.some((each) => !isInHost(each) && sharesNames(each, all))
       if (isReached && !isAllowed(wanted, list, all)) denied[list].push(all)
     }
@@ -87,7 +96,7 @@ export function withExpressions(
   for (const list of LISTS) {
     const needed = [
       ...wantedRights[list].filter((each) => isAllowed(wanted, list, each)),
-      ...(user.rights[list] ?? []).filter(
+      ...listsOf(user.rights, isPlain)[list].filter(
         (each) => !isInHost(each) && prefixIn(each, prefixes) && isAllowed(user, list, each),
       ),
     ]
@@ -95,6 +104,10 @@ export function withExpressions(
     if (lost === undefined) continue
     const cause = `a user with wildcards in '/' has either all of another virtual host or nothing of it`
     throw new MeshError('Precondition', `the user '${user.user}' cannot have '${list}' for '${lost}': ${cause}`)
+  }
+  for (const list of LISTS) {
+    rights[list].push(...listsOf(user.rights, hasKind)[list])
+    denied[list].push(...listsOf(user.denied, hasKind)[list])
   }
   return result
 }
@@ -106,13 +119,34 @@ export function withoutHost({ rights, denied }: Patterns, prefix: string): Patte
   return { rights: { ...rights, ...without(listsOf(rights)) }, denied: { ...denied, ...without(listsOf(denied)) } }
 }
 
-function listsOf(lists: Patterns['denied'] = {}): Lists {
-  return Object.fromEntries(LISTS.map((list) => [list, [...(lists[list] ?? [])]])) as Lists
+/** Returns the user's patterns, plus those that `after` has and `before` lacks. */
+export function withAdditions(user: Patterns, before: Partial<Patterns>, after: Partial<Patterns>): Patterns {
+  const merged = (part: 'rights' | 'denied') => {
+    const [own, old, added] = [user, before, after].map((each) => listsOf(each[part])) as [Lists, Lists, Lists]
+    const additions = (list: keyof Lists) => added[list].filter((each) => !old[list].includes(each))
+    return {
+      ...user[part],
+      ...Object.fromEntries(LISTS.map((list) => [list, [...new Set([...own[list], ...additions(list)])]])),
+    }
+  }
+  return { rights: merged('rights'), denied: merged('denied') }
+}
+
+function hasKind(pattern: string): boolean {
+  return splitKind(pattern)[0] !== undefined
+}
+
+function isPlain(pattern: string): boolean {
+  return !hasKind(pattern)
+}
+
+function listsOf(lists: Patterns['denied'] = {}, isWanted = (_pattern: string) => true): Lists {
+  return Object.fromEntries(LISTS.map((list) => [list, (lists[list] ?? []).filter(isWanted)])) as Lists
 }
 
 /** Converts a pattern to a regular expression for the names in the virtual host. Returns none if it is about others. */
 function localExpression(pattern: string, host: Namespace): string[] {
-  if (splitKind(pattern)[0] !== undefined) return []
+  if (hasKind(pattern)) return []
   // AMQP clients do not use the cluster's own queues.
   if (host.prefix === undefined)
     return host.contains(pattern) && !pattern.startsWith('meshmq.') ? [toExpression(pattern)] : []

@@ -47,7 +47,10 @@ export async function putPermissions(call: Call, vhost: string, name: string): P
 export async function deletePermissions(call: Call, vhost: string, name: string): Promise<Reply> {
   const host = hostNamed(call, vhost)
   await change(call, name, (user) => {
-    if (expressionsIn(user, host) === undefined) throw missing()
+    const mayUseTopics = [...(user.rights.publish ?? []), ...(user.rights.subscribe ?? [])].some((each) =>
+      host.contains(each),
+    )
+    if (expressionsIn(user, host) === undefined && !mayUseTopics) throw missing()
     return withExpressions(user, host, NOTHING, call.services.publicFacts.prefixes, [])
   })
   return NO_CONTENT
@@ -83,7 +86,7 @@ export function* permissionRows(users: readonly User[], hosts: readonly Namespac
  * Changes a user's patterns by compare-and-set, since tools set the permissions of several virtual hosts at once.
  * Returns the user as it was before.
  */
-async function change(call: Call, name: string, changed: (user: UserInfo) => Patterns): Promise<UserInfo> {
+export async function change(call: Call, name: string, changed: (user: UserInfo) => Patterns): Promise<UserInfo> {
   for (let tries = 1; ; tries++) {
     const user = await userNamed(call, name)
     const { rights, denied = {} } = changed(user)

@@ -1,6 +1,8 @@
 /** The routes below `/api/users`, except those for permissions. */
+
 import type { UserInfo, UserRights } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import { isPassword } from '../../../auth/passwords.ts'
 import { userSchema } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'
 import { translateUsers } from '../definitions/users.ts'
@@ -44,12 +46,25 @@ export async function putUser(call: Call, name: string): Promise<Reply> {
   // for `manage`, so other users keep it as it is.
   const manage = (admin || known?.rights.admin) && { manage: admin }
   const rights = { admin, observe: given.tags.includes('monitoring'), ...manage }
-  await call.raw.command({ type: 'setUser', user: name, rights, ...(password !== undefined && { password }) })
+  // Setting a password closes the user's connections and deletes its SCRAM verifiers, and tools repeat their requests.
+  const isSame = known?.hasPassword && !hash && given.password && (await hasPassword(call, name, given.password))
+  await call.raw.command({
+    type: 'setUser',
+    user: name,
+    rights,
+    ...(password !== undefined && !isSame && { password }),
+  })
   const ignored = given.tags.filter((tag) => !['administrator', 'monitoring', 'management'].includes(tag))
   return stored(
     known !== undefined,
     ignored.map((tag) => ({ kind: 'user', name, reason: `the tag '${tag}' has no equivalent` })),
   )
+}
+
+async function hasPassword({ client }: Call, name: string, password: string): Promise<boolean> {
+  const { users = [] } = await client.admin.exportDefinitions()
+  const stored = users.find(({ user }) => user === name)?.password
+  return stored ? await isPassword(password, stored) : false
 }
 
 export async function deleteUser(call: Call, name: string): Promise<Reply> {

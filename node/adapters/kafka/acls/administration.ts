@@ -1,4 +1,5 @@
 /** DescribeAcls, CreateAcls and DeleteAcls, which show and change the permissions of users. They need `admin`. */
+
 import { MeshError } from '../../../../wire/errors.ts'
 import type { UserInfo } from '../../../../wire/frames/session.ts'
 import {
@@ -8,9 +9,21 @@ import {
   type Permissions,
   permissionsText,
 } from '../../../../wire/model/permissions.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { nextTurn, runInTimeSlices } from '../../../base/time-slice.ts'
 import { attempt, Code, type Failure, failureOf, KafkaError, type Translation } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { type Acl, aclsOf, type Entry, entriesFor, isDescribe, refused, type ShownAcl, userOf } from './mapping.ts'
+import {
+  type Acl,
+  type AclFilter,
+  aclsOf,
+  type Entry,
+  entriesFor,
+  isDescribe,
+  refused,
+  type ShownAcl,
+  userOf,
+} from './mapping.ts'
 import type { Resource } from './resources.ts'
 
 /** The most ACLs or filters in one request, which bounds its work. */
@@ -72,9 +85,10 @@ export const deleteAcls: Handler<'DeleteAcls'> = async ({ filters }, context) =>
   if ('errorCode' in users) return { filterResults: filters.map(() => users) }
   const filterResults = filters.map(() => ({ matchingAcls: [] as (Acl & Partial<Failure>)[] }))
   for (const first of users) {
+    await nextTurn(systemClock)
     let matches: ShownAcl[][] = []
-    const failure = await changeUser(context, first, (user) => {
-      matches = filters.map((filter) => aclsOf(user, filter))
+    const failure = await changeUser(context, first, async (user) => {
+      matches = await runInTimeSlices(systemClock, matchesOf(user, filters))
       return changed(
         user,
         matches.flat().flatMap(({ entries, wider }) => (wider === undefined ? entries : [])),
@@ -87,6 +101,16 @@ export const deleteAcls: Handler<'DeleteAcls'> = async ({ filters }, context) =>
     }
   }
   return { filterResults }
+}
+
+/** Returns the user's ACLs for each filter, and yields after each one. */
+function* matchesOf(user: UserInfo, filters: readonly AclFilter[]): Generator<undefined, ShownAcl[][]> {
+  const matches: ShownAcl[][] = []
+  for (const filter of filters) {
+    matches.push(aclsOf(user, filter))
+    yield
+  }
+  return matches
 }
 
 function tooWide({ part, permission, pattern }: Entry): Failure {
@@ -136,12 +160,12 @@ function changed({ rights, denied = {} }: Permissions, entries: readonly Entry[]
 function changeUser(
   context: RequestContext,
   first: UserInfo,
-  edit: (user: UserInfo) => Permissions,
+  edit: (user: UserInfo) => Permissions | Promise<Permissions>,
 ): Promise<Failure | undefined> {
   const change = async () => {
     let user: UserInfo | undefined = first
     for (let attempts = 1; user !== undefined; attempts++) {
-      const [wanted, ifPermissions] = [edit(user), permissionsText(user)]
+      const [wanted, ifPermissions] = [await edit(user), permissionsText(user)]
       if (permissionsText(wanted) === ifPermissions) return undefined
       const command = {
         type: 'setUser',

@@ -35,6 +35,10 @@ export function denyTransaction(
     const rejection =
       type === 'append' ? denyOwnTopic(state, session, name) : deletes ? denyDeletion(scope, name) : undefined
     if (rejection !== undefined) return rejection
+    // Kafka's ACLs can deny the creation of streams, and leave all other uses of the name allowed.
+    const creates = (type === 'append' || type === 'createGroup') && operation.creates && kindOf(state, name) === 'none'
+    const denial = creates ? deny(state, session, 'configure new-stream', name) : undefined
+    if (denial !== undefined) return denial
   }
   return undefined
 }
