@@ -166,6 +166,8 @@ export const limits = {
    * still counts until it is routed. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
+  /** Partitions in one Kafka transaction. A single entry appends a marker to each of them. */
+  transactionPartitionsMax: 5_000,
   /**
    * Batches of open Kafka transactions, and batches of aborted ones that streams still hold. Adjacent batches count as
    * one.

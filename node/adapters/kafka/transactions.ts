@@ -52,7 +52,7 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   return { producerEpoch: -1, ...(await attempt(init, translation)) }
 }
 
-/** Adds partitions to a producer's transaction. If one partition cannot be added, none is. */
+/** Adds partitions to a producer's transaction. If one is unknown or forbidden, none is added. */
 export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request, context) => {
   const { v3AndBelowTransactionalId: name, v3AndBelowProducerId: producer, v3AndBelowProducerEpoch: epoch } = request
   const requested = request.v3AndBelowTopics.map((topic) => {

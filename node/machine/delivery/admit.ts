@@ -147,8 +147,13 @@ export function storeMax(
   const isLimited = streams !== undefined && isLater(state, attributes)
   const most = (isLimited && capacityInStreams(state, streams)) || limits.frameMessagesMax
   if (!state.rules.countsSplitRanges || queues.length === 0) return most
-  const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders || paysForDisk(state, state.usage.payer)
-  return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
+  return maySplit(state, queues) ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
+}
+
+/** Whether these queues may store each message of the current frame as a separate range. */
+export function maySplit(state: State, [queue]: readonly Queue[]): boolean {
+  if (queue === undefined) return false
+  return countsBytes(state, queue) || state.exchanges.useHeaders || paysForDisk(state, state.usage.payer)
 }
 
 /**

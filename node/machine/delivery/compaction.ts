@@ -179,6 +179,7 @@ function needlessRow(
     stream.kind === 'compacted'
       ? compactedBytes > raisedLimit(state, 'compactedBytes')
       : compacted.bytes > stream.maxBytes
+  if (hasTooMuchHistory(state, stream, compacted)) return replaced ?? tombstone
   if (replaced !== undefined) {
     const hasTooMany =
       stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && compacted.replaced > REPLACED_KEPT_MIN
@@ -189,6 +190,17 @@ function needlessRow(
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
   const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, compacted, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
+}
+
+/**
+ * A store without a reservation counts only with its values. So the replaced values and tombstones of all stores
+ * together are bounded by the cluster's limits too, and beyond those such a store keeps only its last ones.
+ */
+function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMessages): boolean {
+  if (stream.kind !== 'store' || !countsByUse(stream)) return false
+  const { storeHistoryRows, storeHistoryBytes } = state.streamTotals
+  if (compacted.replaced > 0 && storeHistoryBytes > raisedLimit(state, 'storeBytes')) return true
+  return compacted.rows.size - compacted.values > TOMBSTONES_EXTRA && storeHistoryRows > raisedLimit(state, 'storeKeys')
 }
 
 /**

@@ -15,6 +15,7 @@ import type { Route, State, Stream } from '../state/state.ts'
 import { payerOf } from '../state/usage/payers.ts'
 import { PlannedUsage, pendingValuesRejection } from '../state/usage/planned.ts'
 import { countsByUse } from '../state/usage/streams.ts'
+import type { CompactedMessages } from '../stream/compacted.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
@@ -71,6 +72,8 @@ export class KeyWrites {
   /** False for a dead letter, which no quota refuses. */
   #checksQuotas = true
   #plannedUsage: PlannedUsage | undefined
+  /** For each compacted partition, the size of each key's value that is planned for the payer. */
+  #plannedBytes: Map<CompactedMessages, Map<string, number>> | undefined
 
   /** `partition` is the partition of the route's target stream, if the messages name one, as a Kafka batch does. */
   constructor(state: State, partition?: number) {
@@ -146,8 +149,14 @@ export class KeyWrites {
     if (payer === undefined) return undefined
     const rejection = compacted.pending > 0 ? pendingValuesRejection(state, payer) : undefined
     if (rejection !== undefined || isDelete) return rejection
-    if (last?.payer === payer) return this.#usage.addValue(payer, stream, 0, moreBytes)
-    return this.#usage.addValue(payer, stream, 1, frame.size(i) + key.length)
+    // A batch often has many updates of one key, which count once, with the largest value.
+    this.#plannedBytes ??= new Map()
+    const planned = this.#plannedBytes.get(compacted) ?? new Map<string, number>()
+    this.#plannedBytes.set(compacted, planned)
+    const before = planned.get(key) ?? (last?.payer === payer ? last.bytes : undefined)
+    const bytes = Math.max(before ?? 0, frame.size(i) + key.length)
+    planned.set(key, bytes)
+    return this.#usage.addValue(payer, stream, Number(before === undefined), bytes - (before ?? 0))
   }
 
   /**

@@ -12,9 +12,9 @@ import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
-import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
+import { capacityIn, maySplit, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
-import { countsBytes, mayReject } from '../delivery/overflow.ts'
+import { mayReject } from '../delivery/overflow.ts'
 import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { denyAppend } from '../routing/authorize.ts'
@@ -159,8 +159,7 @@ function capacityRejection(
   const { queues } = others
   const all: Route = { ...others, streams: [stream, ...(others.streams ?? [])], target: stream }
   const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
-  const maySplit = queues.length > 0 && (countsBytes(state, queues[0]!) || state.exchanges.useHeaders)
-  const cost = others.cost + (hasKeys || mayBeFull || maySplit ? frame.count : ranges) * countOf(all)
+  const cost = others.cost + (hasKeys || mayBeFull || maySplit(state, queues) ? frame.count : ranges) * countOf(all)
   if (cost > ROUTING_PER_ENTRY_MAX) {
     context.routing -= others.cost + ranges
     const recipients = `${countOf(all)} queues and streams`
@@ -170,6 +169,11 @@ function capacityRejection(
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
   if (!hasKeys && !mayBeFull && state.usage.payer === undefined) return undefined
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
+  // Messages that transactions hold back count once until their commit, which then adds a copy for each recipient.
+  const { payer, heldBytes } = state.usage
+  const held = payer !== undefined && frame.batch!.producer?.isTransactional ? heldBytes.of(payer) : 0
+  const excess = held > 0 && countOf(others) > 1 ? keys.reserveCopies(held, 0, countOf(others) - 1) : undefined
+  if (excess !== undefined) return excess
   for (let i = 0; i < frame.count; i++) {
     const rejection =
       keys.reserve(all, frame, i, deletesKey(stream, frame, i) ? DELETION : undefined, false) ??

@@ -32,6 +32,9 @@ export class StreamTotals {
    */
   compactedValues = 0
   compactedValueBytes = 0
+  /** The number and size of the replaced values and tombstones that all stores keep for their watchers. */
+  storeHistoryRows = 0
+  storeHistoryBytes = 0
 
   /**
    * Adds a partition to the cluster's stream totals, or subtracts it. Call it with -1 before the partition changes, and
@@ -49,10 +52,15 @@ export class StreamTotals {
   }
 
   /**
-   * Updates the totals of compacted streams. Call it with -1 before a partition's rows change, and with 1 afterwards.
+   * Updates the totals of compacted streams and stores. Call it with -1 before a partition's rows change, and with 1 afterwards.
    */
   countCompacted({ kind }: { readonly kind: string }, compacted: CompactedMessages | undefined, change: 1 | -1): void {
-    if (kind !== 'compacted' || compacted === undefined) return
+    if (compacted === undefined) return
+    if (kind === 'store') {
+      this.storeHistoryRows += change * (compacted.rows.size - compacted.values)
+      this.storeHistoryBytes += change * (compacted.bytes - compacted.valueBytes)
+      return
+    }
     this.compactedRows += change * compacted.rows.size
     this.compactedBytes += change * compacted.bytes
     this.compactedReplaced += change * compacted.replaced

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { DELETION } from '../kafka/producers/client.ts'
 import { plain } from '../kafka/producers/scene.ts'
-import { type Client, codeOf, resultOf } from '../support/world.ts'
+import { type Client, codeOf, resultOf, World } from '../support/world.ts'
 import { quotaScene, SIZE } from './scene.ts'
 
 const put = (name: string): Operation => ({ type: 'put', name, count: 1 })
@@ -58,6 +58,30 @@ describe('Kafka', () => {
     expect([write([{ key: 'a', keyWrite: DELETION }]), used(quota)]).toEqual([4, most / 2])
     ann.control({ type: 'deleteStream', stream: 'c' })
     expect(used(quota)).toBe(0)
+  })
+
+  it('many updates of one key in a batch count as one key', () => {
+    const { declare, send, ann, used } = quotaScene({ compactedKeys: 1 })
+    declare('c', { compacted: true })
+    const write = (keys: string[]) => send(keys, { stream: 'c', from: ann })
+    expect([write(['a', 'b']), write(['k', 'k', 'k']), used('compactedKeys')]).toEqual(['LimitExceeded', 0, 1])
+  })
+
+  it('a transaction leaves room for the copies that its commit adds', () => {
+    const { client, transactional, ann, used, world } = quotaScene({ diskBytes: 2_000 })
+    for (const queue of ['a', 'b', 'c', 'd']) client.queue(queue, 's')
+    const producer = transactional('a', 60_000, ann)
+    const offsets = Array.from({ length: 8 }, () => producer.send(1, { size: SIZE }))
+    producer.end(true)
+    world.finish()
+    expect(offsets.slice(0, 3)).toEqual([0, 1, 2])
+    expect(used()).toBeLessThanOrEqual(2_000)
+  })
+
+  it("a batch that each queue stores by its messages' sizes is refused if that is too much work", () => {
+    const { client, send, ann, bob } = quotaScene({ diskBytes: 2 ** 40 }, new World())
+    for (let i = 0; i < 200; i++) client.queue(`q${i}`, 's')
+    expect([ann, bob].map((from) => send(8_000, { from }))).toEqual(['PayloadTooLarge', 0])
   })
 
   it('overwrites in an open transaction, which keeps all their values, end beyond twice the quota', () => {

@@ -62,6 +62,10 @@ export const addPartitionsOrOffsetsToTxn = onProducer(({ state }, producer, sess
   if (group !== undefined && !isName(group)) return invalid('the group has no valid id')
   const added = keys.filter((key) => !producer.transaction?.partitions.has(key))
   const isNewGroup = group !== undefined && !producer.transaction?.offsets.has(group)
+  const isTooWide = (producer.transaction?.partitions.size ?? 0) + added.length > limits.transactionPartitionsMax
+  if (isTooWide && state.rules.hasClusterLimits) {
+    return { code: 'LimitExceeded', message: `a transaction may have ${limits.transactionPartitionsMax} partitions` }
+  }
   const excess = transactionRowsRejection(state, added.length + Number(isNewGroup))
   if (excess !== undefined) return excess
   const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)

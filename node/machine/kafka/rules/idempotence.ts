@@ -118,7 +118,9 @@ export function ensureCapacity(state: State, rows: number): Rejection | undefine
   const most = state.rules.hasClusterLimits ? Math.max(limit, producers.rows) : limit
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {
-      if (producers.rows + rows <= most || !isIdle(state, producer)) break
+      if (producers.rows + rows <= most) break
+      if (isInLongTransaction(state, producer)) continue
+      if (!isIdle(state, producer)) break
       producers.remove(producer)
     }
   }
@@ -137,12 +139,21 @@ export function ensureQuota(state: State, user: string, rows: number): Rejection
   for (const list of producers.listsOf(user)) {
     for (const producer of list) {
       if (quotaRejection(state, user, 'producers', rows) === undefined) return undefined
+      if (isInLongTransaction(state, producer)) continue
       if (evicted >= EVICTED_ROWS_MAX || !isIdle(state, producer)) break
       evicted += 1 + producer.partitions.size
       producers.remove(producer)
     }
   }
   return quotaRejection(state, user, 'producers', rows)
+}
+
+/** Whether only its open transaction keeps the producer from being idle, so that idle ones may follow it in its list. */
+function isInLongTransaction(state: State, { usedMs, transaction }: Producer): boolean {
+  const isSkipped =
+    state.rules.hasClusterLimits && transaction !== undefined && usedMs + PRODUCER_KEPT_MS_MIN <= state.timeMs
+  if (isSkipped) state.walked++
+  return isSkipped
 }
 
 function isIdle({ timeMs }: State, { usedMs, transaction }: Producer): boolean {

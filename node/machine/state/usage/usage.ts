@@ -27,6 +27,8 @@ export class StreamUsage {
 export class Usage {
   // By the payer of each message or value.
   readonly diskBytes = new Tally()
+  /** The part of `diskBytes` for messages that Kafka transactions hold back from queues and other streams. */
+  readonly heldBytes = new Tally()
   readonly compactedKeys = new Tally()
   readonly compactedBytes = new Tally()
   readonly redisKeys = new Tally()

@@ -6,6 +6,7 @@ import {
   PRODUCER_KEPT_MS,
   PRODUCER_KEPT_MS_MIN,
   ROUTING_PER_ENTRY_MAX,
+  TOMBSTONES_EXTRA,
   WORK_PER_ENTRY_MAX,
 } from '../../../../node/machine/base/constants.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -105,6 +106,39 @@ it('At the limit of producers, new ones wait until others have been idle for 15 
   expect([send(1, { producer: plain(active, 1) }), ...others()]).toEqual([2, 'Overloaded', 'Overloaded'])
   world.advance(1)
   expect([...others(), send(1, { producer: plain(active, 1) })]).toEqual(['ok', 0, 2])
+})
+
+it('An idle producer is evicted although an older one is in a long transaction', () => {
+  const { world, client, transactional } = producerScene()
+  client.control({ type: 'setLimit', limit: 'transactionMs', value: 2 * PRODUCER_KEPT_MS_MIN })
+  transactional('long', 2 * PRODUCER_KEPT_MS_MIN).add()
+  transactional('idle')
+  client.control({ type: 'setLimit', limit: 'producers', value: 2 })
+  world.advance(PRODUCER_KEPT_MS_MIN)
+  expect(codeOf(client.control({ type: 'initProducer' }))).toBe('ok')
+})
+
+it('A transaction has a limited number of partitions', () => {
+  lower({ transactionPartitionsMax: 2 })
+  const { add } = producerScene({ partitions: 3 }).transactional()
+  expect([0, 1, 2, 1].map((partition) => add('s', partition))).toEqual(['ok', 'ok', 'LimitExceeded', 'ok'])
+})
+
+it("Stores without a reservation keep no more history together than the cluster's limit of keys", () => {
+  lower({ keysMax: 1_000 })
+  const { world, client, declare, send } = producerScene({}, new World())
+  for (const stream of ['a', 'b', 'c']) {
+    declare(stream, { latest: true })
+    for (const key of keys(1_000)) send([key, { key, keyWrite: DELETION }], { stream })
+  }
+  const rows = world.machine.inspect(({ streams }) =>
+    ['a', 'b', 'c'].map((each) => streams.get(each)!.compacted!.rows.size),
+  )
+  expect(rows).toEqual([1_000, TOMBSTONES_EXTRA, TOMBSTONES_EXTRA])
+  expect([
+    codeOf(client.control({ type: 'deleteStream', stream: 'a' })),
+    world.machine.inspect(brokenInvariants),
+  ]).toEqual(['ok', []])
 })
 
 it('A producer that writes to one short-lived stream after the other does not use up the rows', () => {
