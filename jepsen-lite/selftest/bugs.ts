@@ -445,7 +445,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/adapters/kafka/partitions/fetch.js',
-        find: 'await context.catchUp();',
+        find: 'await this.#context.catchUp();',
         replace: '',
       },
     ],

@@ -33,7 +33,7 @@ it('an export has the streams of an import, and a second import shortens no rete
 
 it('an import with a stream that is invalid or would be rejected changes nothing', async () => {
   const client = await start()
-  await client.admin.importDefinitions({ streams })
+  await client.admin.importDefinitions({ streams, limits: { partitions: 1_000 } })
   const before = await client.admin.exportDefinitions()
   const cases: [object, string][] = [
     [{ stream: 'no good' }, 'stream name'],

@@ -3,7 +3,6 @@ import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
-import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -14,7 +13,7 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
   readdirSync(folder).map((file) => [file, readFileSync(path.join(folder, file), 'utf8')]),
 )
 
-/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter and a stream. */
+/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream and a quota. */
 export async function scrapeNode(): Promise<string> {
   const mesh = closeAfterTest(await TestMesh.start({}, 2))
   const client = await mesh.clientOf()
@@ -27,8 +26,10 @@ export async function scrapeNode(): Promise<string> {
   await client.stream('events').declare({ retention: 'forever', keys: true })
   await client.stream('events').group('all').declare()
   const leader = mesh.url(await mesh.leader())
+  await client.admin.setUser('root', { password: 'root secret', rights: { admin: true }, quotas: { queues: 1 } })
+  const headers = { authorization: `Basic ${btoa('root:root secret')}` }
   return eventually(async () => {
-    const scrape = await (await get(leader, '/metrics')).text()
+    const scrape = await (await fetch(`${leader.replace('ws', 'http')}/metrics`, { headers })).text()
     // The nodes compare their clocks after a while.
     expect(scrape).toContain('meshmq_clock_ahead_seconds ')
     return scrape

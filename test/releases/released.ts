@@ -23,7 +23,7 @@ const NOT_BUNDLED = ['@node-rs/crc32', 'level', 'lz4-napi', 'msgpackr', '*/jepse
 
 /**
  * The program is unpacked into the checkout, so that it finds its dependencies in node_modules. Those that the product
- * no longer needs stay as devDependencies: `fast-xml-builder` for release 0.3.0.
+ * no longer needs stay as devDependencies: `fast-xml-builder` and `fzstd` for release 0.3.0.
  */
 export function releasedPackage(release: string): string {
   const target = path.join(root, 'data/releases', release)

@@ -46,7 +46,9 @@ describe('a topic', () => {
   it('gets its own error for each wrong request', async () => {
     const [client, known, queue] = [await wireClientOf(mesh()), newName(), newName()]
     await client.createTopic(known)
-    await (await mesh().client('n1')).queue(queue).declare()
+    const sdk = await mesh().client('n1')
+    await sdk.queue(queue).declare()
+    await sdk.admin.setLimit('partitions', 1_000)
     const wrong = [
       [{ name: known }, Code.topicAlreadyExists],
       [{ name: queue }, Code.invalidTopic],
@@ -62,6 +64,7 @@ describe('a topic', () => {
     expect((await client.call('CreateTopics', { topics })).topics.map(({ errorCode }) => errorCode)).toEqual(
       wrong.map(([, code]) => code),
     )
+    await sdk.admin.setLimit('partitions', null)
   })
 
   it('keeps its configs, and shows the retention that the SDK has set', async () => {
