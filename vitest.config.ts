@@ -67,7 +67,7 @@ const projects = [
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
-      'machine/{redis,kafka/producers}/random',
+      'machine/{redis,quotas,kafka/producers}/random',
       'machine/{fuzz,checkpoint/{format,large-state},redis/{lengths,limits},sqs/redelivery.property}',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,compaction.property,level-store,recovery,repair}',
