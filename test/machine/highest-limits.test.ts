@@ -184,16 +184,22 @@ it.for(Object.entries(fillers) as [LimitName, Filler][])('The limit %s holds its
   expectFull(scene, name, () => filler.add(scene, [clusterLimits[name].highest]))
 })
 
-// Redis's values are a store, so one fill serves both limits.
-it('The limits redisKeys and storeKeys hold their highest values', () => {
-  const scene = highestScene('redisKeys', 'storeKeys', 'storeBytes', 'redisBytes')
+it('The limit redisKeys holds its highest value', () => {
+  const scene = highestScene('redisKeys', 'redisBytes')
   const put = ({ redis }: Scene, items: number[]) =>
     redis(items.map((i) => ({ type: 'put', name: nameOf(i), count: 1 })))
-  const addStore = () => scene.commands([declaration('more', { latest: true, maxKeys: 1, maxBytes: 1 })])
   fill(scene, 'redisKeys', { perEntry: 1_000, add: put })
   expectFull(scene, 'redisKeys', () => put(scene, [clusterLimits.redisKeys.highest]))
-  expect([adviceIn(addStore()), scene.used('storeKeys')]).toEqual(['storeKeys', clusterLimits.storeKeys.highest])
-  expect(clusterLimits.storeKeys.memoryEach).toBe(clusterLimits.redisKeys.memoryEach)
+})
+
+// Redis's values are a store, so the previous test has filled a store with as many keys.
+it('The limit storeKeys can be reserved up to its highest value', () => {
+  const { highest, memoryEach } = clusterLimits.storeKeys
+  const scene = highestScene('storeKeys')
+  const addStore = (name: string, maxKeys: number) => scene.commands([declaration(name, { latest: true, maxKeys })])
+  addStore('all', highest)
+  expectFull(scene, 'storeKeys', () => addStore('more', 1))
+  expect(clusterLimits.redisKeys).toMatchObject({ highest, memoryEach })
 })
 
 const VALUE_BYTES = 16 * 1024 * 1024
