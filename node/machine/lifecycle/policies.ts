@@ -5,7 +5,7 @@
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
-import { REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK, WORK_PER_ENTRY_MAX } from '../base/constants.ts'
+import { REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK } from '../base/constants.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -39,9 +39,9 @@ export function updatePending(context: ApplyContext, most: number): number {
   return work
 }
 
-/** Updates pending objects as part of a command. Unless there are very many, all are updated before its outcome. */
+/** Updates pending objects as part of a command, as far as the entry's budget allows. The timer updates the others. */
 export function updatePendingInCommand(context: ApplyContext): void {
-  const work = updatePending(context, WORK_PER_ENTRY_MAX)
+  const work = updatePending(context, context.commandWork / TIMER_COMMAND_WORK)
   context.state.walked += TIMER_COMMAND_WORK * work
 }
 

@@ -92,6 +92,18 @@ it('Commands that an entry leaves over take effect when they are sent again', ()
   expect(world.machine.queues.stats('many.7')).toMatchObject({ maxAttempts: 20 })
 })
 
+it('A policy updates only as many queues at once as the earlier commands of its entry have left work for', () => {
+  const { world, client, configure } = scene(new World())
+  for (let i = 0; i < SIZE; i++) configure(`many.${i}`)
+  const override = (maxAttempts: number) =>
+    ({ type: 'overrideSettings', queues: 'many.*', settings: { maxAttempts } }) as const
+  const policy = { type: 'setPolicy', policy: 'p', pattern: '^many', definition: { 'max-length': 7 } } as const
+  world.apply(...[...[1, 2, 3].map(override), policy].map((command) => client.controlFrame(command)))
+  expectBounded(world.machine)
+  world.finish()
+  expect(world.machine.queues.stats(`many.${SIZE - 1}`)).toMatchObject({ maxLength: 7 })
+})
+
 it('Messages of many sizes for many queues are cut off at the budget, and not after it', () => {
   const { world, client, configure } = scene(new World())
   configure('limited', { maxBytes: 1, overflow: 'reject' })
