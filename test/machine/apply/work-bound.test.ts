@@ -100,7 +100,7 @@ it('A policy updates only as many queues at once as the earlier commands of its 
   const policy = { type: 'setPolicy', policy: 'p', pattern: '^many', definition: { 'max-length': 7 } } as const
   world.apply(...[...[1, 2, 3].map(override), policy].map((command) => client.controlFrame(command)))
   expectBounded(world.machine)
-  world.finish()
+  for (let i = 0; i < 10; i++) world.advance(1)
   expect(world.machine.queues.stats(`many.${SIZE - 1}`)).toMatchObject({ maxLength: 7 })
 })
 

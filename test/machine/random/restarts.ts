@@ -103,10 +103,11 @@ function expectStreamsInBackup(machine: Machine, hasTransactions: boolean): void
     each.streams.allInfo().map(({ identity: _, ...info }) => [info, readAll(each, info.stream)])
   const [before, contents] = [machine.streams.allInfo(), contentsOf(machine)]
   const committed = consumerGroupsOf(machine).map(({ offsets }) => ['empty', offsets])
+  const hasPendingPolicies = machine.inspect(({ policies }) => policies.pending.size > 0)
   machine.leaveCluster(2 ** 31)
   const { machine: restored } = restart(bytesOf(machine.checkpoint()))
-  // Open transactions are aborted, which adds markers and lets readers go on.
-  expectEqual(contentsOf(restored), hasTransactions ? contentsOf(machine) : contents)
+  // Open transactions are aborted, which adds markers and lets readers go on. Pending policies may take effect.
+  expectEqual(contentsOf(restored), hasTransactions || hasPendingPolicies ? contentsOf(machine) : contents)
   expectEqual(
     restored.streams.allInfo().flatMap(({ partitions }) => partitions.flatMap(({ stable }) => stable ?? [])),
     [],
