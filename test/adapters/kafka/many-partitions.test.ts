@@ -1,6 +1,8 @@
 /** Requests and listings in a cluster that has as many topics as the default limit allows. */
+
 import { beforeAll, expect, it } from 'vitest'
 import { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { limits } from '../../../wire/limits.ts'
 import { defaultOf } from '../../../wire/model/cluster-limits.ts'
 import { portOf, useCluster, wireClientOf } from './cluster.ts'
 import { TestMember } from './group-member.ts'
@@ -50,16 +52,17 @@ it('A group commits and deletes the offsets of all topics at once', async () => 
   expect(await committedOffsets(client, groupId)).toEqual(names.map(() => -1))
 })
 
-it('A transaction has all topics, and commits their offsets', async () => {
+it('A transaction has as many topics as it may, and commits the offsets of all topics', async () => {
   const [client, groupId] = [await wireClientOf(mesh()), 'transacting']
   const { transactionalId, producerId, producerEpoch, produce, end } = await producerOf(client)
+  const written = names.slice(0, limits.transactionPartitionsMax)
   await client.call('AddPartitionsToTxn', {
     v3AndBelowTransactionalId: transactionalId,
     v3AndBelowProducerId: producerId,
     v3AndBelowProducerEpoch: producerEpoch,
-    v3AndBelowTopics: names.map((name) => ({ name, partitions: [0] })),
+    v3AndBelowTopics: written.map((name) => ({ name, partitions: [0] })),
   })
-  expect(await produce(names.at(-1)!, ['a'])).toBe(0)
+  expect(await produce(written.at(-1)!, ['a'])).toBe(0)
   const ofGroup = { transactionalId, producerId, producerEpoch, groupId }
   await client.call('AddOffsetsToTxn', ofGroup)
   expect(codesOf((await client.call('TxnOffsetCommit', { ...ofGroup, topics: offsets })).topics)).toEqual(allSucceeded)
