@@ -1,12 +1,12 @@
 /** Lists and sets the limits of the cluster. */
 
-import { MeshError } from '../../wire/errors.ts'
 import {
   CLUSTER_LIMITS_VERSION,
   type LimitName,
   type LimitUsage,
   limitProblem,
 } from '../../wire/model/cluster-limits.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
 import type { Session } from '../session.ts'
 
 export async function listLimits(session: Session, timeoutMs: number, signal?: AbortSignal): Promise<LimitUsage[]> {
@@ -21,8 +21,7 @@ export async function setLimit(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  const problem = limitProblem(limit, value)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
-  await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits that can be set', timeoutMs, signal)
-  await session.publisher.command({ type: 'setLimit', limit, value }, timeoutMs, undefined, signal)
+  rejectProblem(limitProblem(limit, value))
+  const leftMs = await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits that can be set', timeoutMs, signal)
+  await session.publisher.command({ type: 'setLimit', limit, value }, leftMs, undefined, signal)
 }

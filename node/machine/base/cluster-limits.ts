@@ -28,14 +28,3 @@ export function atLimit(
   const advice = rules.hasClusterLimits ? `; an operator can raise this limit with 'meshmq limit set ${name}'` : ''
   return { code: 'LimitExceeded', message: message + advice }
 }
-
-/**
- * Returns a rejection if adding `more` to the `present` amount would exceed the limit. A change that adds nothing is
- * allowed even above the limit.
- */
-export function limitRejection(state: WithLimits, name: LimitName, present: number, more: number, what: string) {
-  const most = clusterLimit(state, name)
-  return more > 0 && present + more > most
-    ? atLimit(state, name, `there would be more than ${most} ${what}`)
-    : undefined
-}

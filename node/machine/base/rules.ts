@@ -235,6 +235,12 @@ const firstVersions = {
    * on partitions and on the bindings of streams are higher.
    */
   hasClusterLimits: 6,
+  /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
+  allowsLargeMemberData: 6,
+  /** The number of partitions in one Kafka transaction is limited. */
+  limitsTransactionPartitions: 6,
+  /** A Kafka producer with a long transaction does not keep newer idle producers from being evicted. */
+  evictsBehindLongTransactions: 6,
   /**
    * Users may have quotas for bytes on disk and for what Kafka and Redis keep. A new store reserves only the limits
    * that its declaration names. What streams reserve is kept in counters, and no longer summed for each declaration.

@@ -2,11 +2,13 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Queue, Session } from '../state/state.ts'
+import type { Queue, Session, State } from '../state/state.ts'
 
 /**
  * What a command's handler returns: a rejection, a result for the client, or undefined for success without a result.
@@ -71,6 +73,18 @@ export function notYours(queue: Queue): Rejection {
  */
 export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
   return more > 0 && present + more > most ? limitExceeded(`there would be more than ${most} ${what}`) : undefined
+}
+
+/** Like `excess`, for a limit that operators can set. */
+export function limitRejection(
+  state: State,
+  name: LimitName,
+  present: number,
+  more: number,
+  what: string,
+): Rejection | undefined {
+  const rejection = excess(present, more, clusterLimit(state, name), what)
+  return rejection && atLimit(state, name, rejection.message)
 }
 
 export function isDelay(value: Value): value is number {

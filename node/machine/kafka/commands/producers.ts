@@ -63,7 +63,7 @@ export const addPartitionsOrOffsetsToTxn = onProducer(({ state }, producer, sess
   const added = keys.filter((key) => !producer.transaction?.partitions.has(key))
   const isNewGroup = group !== undefined && !producer.transaction?.offsets.has(group)
   const isTooWide = (producer.transaction?.partitions.size ?? 0) + added.length > limits.transactionPartitionsMax
-  if (isTooWide && state.rules.hasClusterLimits) {
+  if (isTooWide && state.rules.limitsTransactionPartitions) {
     return { code: 'LimitExceeded', message: `a transaction may have ${limits.transactionPartitionsMax} partitions` }
   }
   const excess = transactionRowsRejection(state, added.length + Number(isNewGroup))

@@ -55,7 +55,7 @@ export function isListOfMaps(value: Value, most: number): value is readonly Fiel
 export function opaqueRejection({ rules }: State, value: Value, what: string): Rejection | undefined {
   if (typeof value !== 'string' || !BASE64.test(value)) return invalid(`${what} is not in base64`)
   const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='))
-  const most = rules.hasClusterLimits ? limits.memberDataBytesMax : PREVIOUS_MEMBER_DATA_BYTES_MAX
+  const most = rules.allowsLargeMemberData ? limits.memberDataBytesMax : PREVIOUS_MEMBER_DATA_BYTES_MAX
   if ((3 * value.length) / 4 - padding <= most) return undefined
   return { code: 'PayloadTooLarge', message: `${what} has more than ${most} bytes` }
 }

@@ -1,9 +1,8 @@
 /** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
 
 import { limits } from '../../../../wire/limits.ts'
-import { limitRejection } from '../../base/cluster-limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
-import { excess } from '../../commands/result.ts'
+import { excess, limitRejection } from '../../commands/result.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'

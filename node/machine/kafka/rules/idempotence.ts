@@ -151,7 +151,9 @@ export function ensureQuota(state: State, user: string, rows: number): Rejection
 /** Whether only its open transaction keeps the producer from being idle, so that idle ones may follow it in its list. */
 function isInLongTransaction(state: State, { usedMs, transaction }: Producer): boolean {
   const isSkipped =
-    state.rules.hasClusterLimits && transaction !== undefined && usedMs + PRODUCER_KEPT_MS_MIN <= state.timeMs
+    state.rules.evictsBehindLongTransactions &&
+    transaction !== undefined &&
+    usedMs + PRODUCER_KEPT_MS_MIN <= state.timeMs
   if (isSkipped) state.walked++
   return isSkipped
 }

@@ -2,9 +2,8 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { limitRejection } from '../../base/cluster-limits.ts'
 import { Tally } from '../../base/tally.ts'
-import { excess } from '../../commands/result.ts'
+import { excess, limitRejection } from '../../commands/result.ts'
 import { partitionCount } from '../../commands/streams/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
