@@ -83,7 +83,9 @@ export interface Definitions {
     readonly partitions?: number
     /** The size up to which a segment file grows. */
     readonly segmentBytes?: number
-    /** The maximum number of keys in the stream. Present only for a stream with the option `keys`, or a store that reserves them. */
+    /** Whether the stream has the option `keys`. `maxKeys` implies it. */
+    readonly keys?: boolean
+    /** The maximum number of keys in the stream or store. Present only if it reserves them. */
     readonly maxKeys?: number
     /** The size limit of the stream. Present only with the retention `'latest'`, if the stream reserves that size. */
     readonly maxBytes?: number
@@ -182,6 +184,7 @@ const STREAM_FIELDS = [
   'retention',
   'partitions',
   'segmentBytes',
+  'keys',
   'maxKeys',
   'maxBytes',
   'bindings',
@@ -316,7 +319,7 @@ export function readDefinitions(value: unknown): Definitions {
 export function streamCommandOf(definition: NonNullable<Definitions['streams']>[number]): ControlCommand {
   const { stream, bindings: bind, boundTo, amqp, compacted, config, ...settings } = definition
   return {
-    ...declarationOf(stream, { ...settings, bind, keys: settings.maxKeys !== undefined }),
+    ...declarationOf(stream, { ...settings, bind, keys: settings.keys ?? settings.maxKeys !== undefined }),
     ...(compacted && { compacted }),
     ...(config !== undefined && { config }),
     ...(amqp && { amqp }),

@@ -12,7 +12,7 @@ import { invalid } from './commands/result.ts'
 import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'
-import { bind, changeSettings } from './lifecycle/queues.ts'
+import { addTopicBinding, changeSettings } from './lifecycle/queues.ts'
 import { createState, kafkaOf } from './protocols.ts'
 import { ApplyContext } from './state/apply-context.ts'
 import { AbsentQueue, Exchange } from './state/exchanges.ts'
@@ -113,7 +113,7 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
   for (const { name, settings, bindings } of queues) {
     const queue = copy.queues.get(name)!
     changeSettings(copy, queue, settings)
-    for (const pattern of bindings) bind(copy, queue, pattern)
+    for (const pattern of bindings) addTopicBinding(copy, queue, pattern)
     yield
   }
 }

@@ -97,6 +97,7 @@ export function createState(): State {
     redis,
     usage: {
       redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
+      redisConsumers: (user) => redis.byCreator.get(user)?.consumers ?? 0,
       redisPendingEntries: (user) => redis.byCreator.get(user)?.pending ?? 0,
       committedOffsets: (user) => kafka.consumerGroups.offsetsByUser.of(user),
       producers: (user) => kafka.producers.rowsByUser.of(user),

@@ -32,6 +32,22 @@ export const quotaNouns = {
   redisGroups: 'Redis groups',
   /** Pending entries of the Redis groups that the user has created. */
   redisPendingEntries: 'pending entries of Redis groups',
+  /** Exchanges and SNS topics that the user has created. */
+  exchanges: 'exchanges',
+  /** Bindings that lead to the queues and exchanges that the user has created, and from exchanges to its streams. */
+  bindings: 'bindings of queues and exchanges',
+  /** The user's consumers of queues, including receives that wait or hold messages. */
+  consumers: 'consumers',
+  /** The user's responders to requests. */
+  responders: 'responders',
+  /** The user's delayed messages, for each stream in which they wait. */
+  delayedMessages: 'delayed messages in streams',
+  /** Consumers in the Redis groups that the user has created. */
+  redisConsumers: 'consumers of Redis groups',
+  /** Gaps that XDEL has left in the streams that the user has created. */
+  redisGaps: 'gaps of deleted Redis entries',
+  /** Batches of open and aborted Kafka transactions in the streams that the user has created. */
+  transactionBatches: 'batches of open and aborted transactions',
   /** Committed offsets of the Kafka consumer groups that the user has created. */
   committedOffsets: 'committed offsets',
   /** The user's Kafka producers, plus the partitions that each has written to. */

@@ -7,7 +7,7 @@ import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type State } from '../state/state.ts'
 import { type Found, flatMap, map } from './capture-steps.ts'
-import { byName, flag, integer, oneOf, settings, text } from './columns.ts'
+import { byName, flag, integer, oneOf, settings, since, text } from './columns.ts'
 import { ensure, present } from './format.ts'
 import { type Sections, table } from './table.ts'
 
@@ -26,6 +26,7 @@ export const exchangeSections = {
     columns: {
       name: text,
       alternate: text,
+      creator: since(6, text, ''),
       kind: oneOf(exchangeKinds, 'kind of exchange'),
       durable: flag,
       autoDelete: flag,

@@ -102,6 +102,7 @@ export const sessionSections = {
     rows: ({ sessions }) => flatMap(sessions, ({ listeners }) => listeners.values()),
     restore(listening, { state }) {
       addNew(listening.session.listeners, listening.id, listening)
+      state.usage.responders.add(listening.session.user, 1)
       state.listening.add(listening.pattern, listening)
     },
   }),

@@ -6,6 +6,7 @@ import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
 import { tooManyDelayed } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
 
 export class Capacity {
@@ -38,7 +39,11 @@ export class Capacity {
       const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
       this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
     }
-    if (joinsLater) this.#delayedRanges += streams?.length ?? 0
+    if (joinsLater && streams !== undefined) {
+      this.#delayedRanges += streams.length
+      const excess = quotaRejection(state, state.usage.payer ?? '', 'delayedMessages', this.#delayedRanges)
+      if (excess !== undefined) return excess
+    }
     if (state.streamTotals.delayedRanges + this.#delayedRanges > limits.delayedBatchesMax) return tooManyDelayed
     const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined

@@ -8,6 +8,7 @@ import { type ConsumerOptions, endConsumer, retireConsumer, startConsumer, useCh
 import { isPresent } from '../queries/stats.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { Channel, type Queue, type Session, type State, settingOf } from '../state/state.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from './result.ts'
 
@@ -71,10 +72,12 @@ export function receiveRejection(max: Value, waitMs: Value): Rejection | undefin
 }
 
 /** Says why the session cannot have another consumer. */
-export function consumerRejection({ rules, consumers, detached }: State, session: Session): Rejection | undefined {
+export function consumerRejection(state: State, session: Session): Rejection | undefined {
+  const { rules, consumers, detached } = state
   const most = rules.hasConsumerOptions ? limitOf(rules, 'consumersPerSessionMax') : PREVIOUS_CONSUMERS_PER_SESSION_MAX
   if (session.consumers.size >= most) return limitExceeded(`the session has ${most} consumers already`)
-  if (consumers.size - detached.consumers.size < limits.consumersMax) return undefined
+  if (consumers.size - detached.consumers.size < limits.consumersMax)
+    return quotaRejection(state, session.user, 'consumers')
   return limitExceeded(`there are ${limits.consumersMax} consumers already`)
 }
 

@@ -17,10 +17,11 @@ import { bind, bindingLimitRejection, unbindExchange as removeBinding, unbind } 
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { weightProblem } from '../state/consistent-hash.ts'
-import { AbsentQueue, Exchange } from '../state/exchanges.ts'
+import { AbsentQueue, Exchange, ownerOf } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
@@ -29,7 +30,7 @@ const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const
 const noOptions = { hashHeader: undefined, delayed: undefined, deduplicates: undefined, protocol: undefined }
 
-export function declareExchange({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+export function declareExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { exchange: name, kind, alternate } = fields
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   const problem = exchangeNameProblem(name)
@@ -47,7 +48,8 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
   const settings: Fields = state.rules.hasExchangeOptions ? fields : { ...fields, ...noOptions }
   const badOption = optionsProblem(settings)
   if (badOption !== undefined) return invalid(badOption)
-  const declared: QueueExchange = new Exchange(name, settings as unknown as ExchangeSettings)
+  const creator = state.rules.countsUsage ? session.user : ''
+  const declared: QueueExchange = new Exchange(name, { ...(settings as unknown as ExchangeSettings), creator })
   const existing = state.exchanges.get(name)
   if (existing !== undefined) return differenceOf(existing, declared, settings.deduplicates !== undefined)
   if (name.startsWith(reservedStart(state, name))) return reserved(state, name)
@@ -55,7 +57,7 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
   const protocol = settings.protocol as ProtocolSettings | undefined
-  const excess = protocolExcess(state, undefined, protocol)
+  const excess = quotaRejection(state, creator, 'exchanges') ?? protocolExcess(state, undefined, protocol)
   if (excess !== undefined) return excess
   state.exchanges.add(declared)
   state.exchanges.setProtocol(declared, protocol, countedBytesOf(protocol))
@@ -152,7 +154,10 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const problem = conditionProblem(binding)
   if (problem !== undefined) return invalid(problem)
   if (!state.exchanges.has(binding)) {
-    const full = replaced.length > 0 ? undefined : bindingLimitRejection(state, to instanceof Exchange ? undefined : to)
+    const full =
+      replaced.length > 0
+        ? undefined
+        : bindingLimitRejection(state, to instanceof Exchange ? undefined : to, ownerOf(binding))
     if (full !== undefined) return limitExceeded(full)
     state.exchanges.bind(binding)
     state.routes.clear()

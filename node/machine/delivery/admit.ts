@@ -18,6 +18,7 @@ import { isStored, type Recipients } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
+import { quotaRejection, roomInQuota } from '../state/quotas.ts'
 import { countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
 import { chargeInQueue, paysForDisk, rangesByCharge } from '../state/usage/payers.ts'
@@ -44,7 +45,8 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
 export function capacityOn(state: State, { queues, streams }: Recipients, attributes?: CommonAttributes): number {
   const capacity = capacityIn(state, queues)
   if (streams === undefined || !isLater(state, attributes)) return capacity
-  return Math.min(capacity, capacityInStreams(state, streams))
+  const inQuota = Math.floor(roomInQuota(state, state.usage.payer ?? '', 'delayedMessages') / streams.length)
+  return Math.min(capacity, inQuota, capacityInStreams(state, streams))
 }
 
 /** Returns why a routed message is rejected, or undefined. It does not check the length limits of the queues. */
@@ -70,7 +72,8 @@ function unroutable(destination: string): string {
  * maximum, or the route's streams can hold no more delayed messages.
  */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
-  if (streams !== undefined && capacityIn(state, queues) > 0) return tooManyDelayed
+  if (streams !== undefined && capacityIn(state, queues) > 0)
+    return quotaRejection(state, state.usage.payer ?? '', 'delayedMessages', streams.length) ?? tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
   const which =
     full === undefined

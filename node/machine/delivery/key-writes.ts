@@ -14,7 +14,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { payerOf } from '../state/usage/payers.ts'
 import { PlannedUsage, pendingValuesRejection } from '../state/usage/planned.ts'
-import { countsByUse } from '../state/usage/streams.ts'
+import { countsByUse, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessages } from '../stream/compacted.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
@@ -187,6 +187,7 @@ export class KeyWrites {
     if (stream.maxKeys === 0) return undefined
     // First forget keys whose messages retention has removed, which may make room for this message's key.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
+    if (stream.keys !== undefined && countsByUse(stream)) recountStore(this.#state, stream)
     const key = stream.compacted === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
     return this.#plan(stream, key, frame.size(i), keyWrite, isLater)
   }
@@ -233,7 +234,7 @@ export class KeyWrites {
         `the values of '${name}' would have more than ${maxBytes} bytes${also}, which is its maxBytes`,
       )
     }
-    const excess = compacted && this.#planValue(stream, isLater ? undefined : last, isDelete ? undefined : bytes)
+    const excess = this.#planValue(stream, isLater ? undefined : last, isDelete ? undefined : bytes)
     if (excess !== undefined) return excess
     if (isLater) {
       planned.delayed++
@@ -251,7 +252,8 @@ export class KeyWrites {
 
   /**
    * Checks a write to a store against the quotas of its payer and, unless the store has reserved its limits, against
-   * those of its creator and the limits of the cluster. `bytes` is undefined for a deletion.
+   * those of its creator and the limits of the cluster. `bytes` is undefined for a deletion. A stream with keys has no
+   * values, so only its keys are checked.
    */
   #planValue(store: Stream, replaced: Last | undefined, bytes: number | undefined): Rejection | undefined {
     const [payer, keys] = [this.#payer, Number(bytes !== undefined)]
@@ -263,7 +265,7 @@ export class KeyWrites {
       if (!store.usage.reservesBytes && moreBytes !== 0)
         rejection ??= this.#usage.addToStore(creator, 'storeBytes', moreBytes)
     }
-    if (rejection !== undefined || payer === undefined) return rejection
+    if (rejection !== undefined || payer === undefined || store.compacted === undefined) return rejection
     const own = replaced?.payer === payer ? replaced : undefined
     return this.#usage.addValue(payer, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }

@@ -12,7 +12,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
 import { withPayer } from '../state/usage/payers.ts'
-import { countAppended, countDelayedUsage } from '../state/usage/streams.ts'
+import { countAppended, countDelayedUsage, recountKeys } from '../state/usage/streams.ts'
 import type { ConfirmedIds } from '../stream/confirmed-ids.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
 import { type Envelope, envelopeOf } from '../stream/envelope.ts'
@@ -155,6 +155,7 @@ export function appendRange(
   if (losesNewMessages) recordUnmatchedInPartition(context, stream, number)
   partition.trim(first)
   state.streamTotals.count(partition, 1)
+  if (stream.keys !== undefined) recountKeys(state, stream)
   sealIfDue(context, stream, number)
   state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.effectiveRetention.ageMs, AGE_CHECK_MS_MIN))
   context.markChanged(stream)
@@ -283,7 +284,7 @@ export function applyRetention(state: State, stream: Stream): number {
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
   // Retention may have moved a stream group's next messages from a segment to the tail, so the group may refill now.
   for (const { queue } of stream.groups) markDirty(state, queue)
-  return stream.partitions.length + stream.groups.size
+  return stream.partitions.length + stream.groups.size + recountKeys(state, stream)
 }
 
 /** Returns the partition's lowest offset that the stream's retention by count and by bytes keeps. */

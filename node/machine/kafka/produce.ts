@@ -25,6 +25,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
+import { transactionQuotaRejection, withReservation } from './rules/batch-quotas.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
 import { countHeldRange, transactionRowsRejection } from './rules/transactions.ts'
 import { kafkaOf } from './state/kafka.ts'
@@ -85,7 +86,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const transaction = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)!.transaction : undefined
   const rejection =
     capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
-    (transaction && transactionCapacityRejection(state, stream, others, count, ranges.length))
+    (transaction && transactionCapacityRejection(state, stream, others, count, ranges.length)) ??
+    (transaction && transactionQuotaRejection(state, stream, others, ranges))
   if (rejection !== undefined) return rejection
 
   clearKeyTtl(state, stream)
@@ -105,9 +107,10 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     if (transaction === undefined && isStored(others)) store(context, others, frame, i, range.count, undefined)
     else state.totals.published += range.count
     if (transaction === undefined || !isStored(others)) continue
-    transaction.held.push(range)
+    const held = withReservation(range, others)
+    transaction.held.push(held)
     kafkaOf(state).producers.transactionRows++
-    countHeldRange(state, range, 1)
+    countHeldRange(state, held, 1)
   }
   if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
@@ -169,11 +172,6 @@ function capacityRejection(
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
   if (!hasKeys && !mayBeFull && state.usage.payer === undefined) return undefined
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
-  // Messages that transactions hold back count once until their commit, which then adds a copy for each recipient.
-  const { payer, heldBytes } = state.usage
-  const held = payer !== undefined && frame.batch!.producer?.isTransactional ? heldBytes.of(payer) : 0
-  const excess = held > 0 && countOf(others) > 1 ? keys.reserveCopies(held, 0, countOf(others) - 1) : undefined
-  if (excess !== undefined) return excess
   for (let i = 0; i < frame.count; i++) {
     const rejection =
       keys.reserve(all, frame, i, deletesKey(stream, frame, i) ? DELETION : undefined, false) ??

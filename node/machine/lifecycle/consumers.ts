@@ -76,6 +76,8 @@ export function startConsumer(
     queue.receives++
     state.waits.set(consumer.wait, state.timeMs + waitMs!)
   }
+  if (state.rules.countsUsage) consumer.user = session.user
+  state.usage.consumers.add(consumer.user, 1)
   state.consumers.set(consumer.id, consumer)
   session.consumers.set(consumer.id, consumer)
   queue.consumers.set(consumer.id, consumer)
@@ -95,7 +97,7 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
   if (consumer.requestId !== '') forgetRequest(state, consumer)
   leaveRing(consumer)
   releaseRole(state, consumer)
-  state.consumers.delete(consumer.id)
+  if (state.consumers.delete(consumer.id)) state.usage.consumers.add(consumer.user, -1)
   session.consumers.delete(consumer.id)
   if (queue.consumers.delete(consumer.id) && consumer.isExclusive) queue.exclusiveConsumers--
   state.timers.stop(consumer.visibility)

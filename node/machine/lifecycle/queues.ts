@@ -16,6 +16,7 @@ import { applyPolicy } from '../state/dispatch-policy.ts'
 import { AbsentQueue } from '../state/exchanges.ts'
 import { markCreated } from '../state/policies/pending.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { Queue, type QueueBinding, type Session, type State, Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
 import { resumeBindings, suspendBindings } from './suspended-bindings.ts'
@@ -105,6 +106,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)
   if (queue.bindings.size + state.exchanges.countTo(queue) > 0) state.routes.clear()
+  state.usage.topicBindings.add(queue.creator, -queue.bindings.size)
   queue.bindings.clear()
   suspendBindings(state, queue)
   state.exchanges.forget(queue)
@@ -156,12 +158,18 @@ function afterPurge(state: State, queue: Queue): void {
 /** Adds the binding unless it exists. Returns an error message if a limit is reached. */
 export function bind(state: State, queue: Queue, pattern: string): string | undefined {
   if (queue.bindings.has(pattern)) return undefined
-  const full = bindingLimitRejection(state, queue)
+  const full = bindingLimitRejection(state, queue, queue.creator)
   if (full !== undefined) return full
-  queue.bindings.add(pattern)
-  state.bindings.add(pattern, queue)
+  addTopicBinding(state, queue, pattern)
   state.routes.clear()
   return undefined
+}
+
+/** Adds a binding that the queue does not have yet, whatever the limits and quotas. */
+export function addTopicBinding(state: State, queue: Queue, pattern: string): void {
+  queue.bindings.add(pattern)
+  state.bindings.add(pattern, queue)
+  state.usage.topicBindings.add(queue.creator, 1)
 }
 
 /** Removes a binding from an exchange. */
@@ -170,11 +178,16 @@ export function unbindExchange(state: State, binding: QueueBinding): void {
   state.routes.clear()
 }
 
-/** Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit. */
+/**
+ * Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit or the
+ * quota of the user `owner`.
+ */
 export function bindingLimitRejection(
-  { bindings, exchanges, rules }: State,
+  state: State,
   queue: Queue | Stream | AbsentQueue | undefined,
+  owner: string,
 ): string | undefined {
+  const { bindings, exchanges, rules } = state
   const most = limitOf(rules, 'bindingsPerQueueMax')
   if (queue !== undefined) {
     const active = queue instanceof AbsentQueue ? 0 : queue.bindings.size + exchanges.countTo(queue)
@@ -184,11 +197,12 @@ export function bindingLimitRejection(
   }
   return bindings.size + exchanges.bindings >= limits.bindingsMax
     ? `there are ${limits.bindingsMax} bindings already`
-    : undefined
+    : quotaRejection(state, owner, 'bindings')?.message
 }
 
 export function unbind(state: State, queue: Queue, pattern: string): void {
   if (!queue.bindings.delete(pattern)) return
+  state.usage.topicBindings.add(queue.creator, -1)
   state.bindings.remove(pattern, queue)
   state.routes.clear()
 }

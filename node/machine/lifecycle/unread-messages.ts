@@ -63,7 +63,14 @@ function limitRejection({ groups }: State, group: StreamGroup, more: number): Re
     message: `at most ${most} unread messages can be removed from ${who}; they count until their group has passed them`,
   })
   if (marksOf(group) + more > limits.removedUnreadPerGroupMax) return full('a group', limits.removedUnreadPerGroupMax)
-  let total = more
-  for (const each of groups.values()) total += marksOf(each)
-  return total > limits.removedUnreadMax ? full('all groups together', limits.removedUnreadMax) : undefined
+  const { creator } = group.queue
+  let [own, others] = [more, 0]
+  for (const each of groups.values()) {
+    if (each.queue.creator === creator) own += marksOf(each)
+    else others += marksOf(each)
+  }
+  if (own + others > limits.removedUnreadMax) return full('all groups together', limits.removedUnreadMax)
+  // One user gets half of what the others have left, and so cannot use up the limit.
+  const share = Math.floor((limits.removedUnreadMax - others) / 2)
+  return creator !== '' && own > share ? full(`the groups of the user '${creator}'`, share) : undefined
 }

@@ -4,6 +4,7 @@
  */
 import { limits } from '../../../wire/limits.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { currentAttachment, type Listener, type Listening, type Session, type State } from '../state/state.ts'
 import { mayRespond } from './authorize.ts'
 
@@ -16,6 +17,9 @@ export function startListening(context: ApplyContext, session: Session, pattern:
     return `the session has ${limits.listenersPerSessionMax} listeners already`
   }
   if (context.state.listening.size >= limits.listenersMax) return `there are ${limits.listenersMax} listeners already`
+  const excess = quotaRejection(context.state, session.user, 'responders')
+  if (excess !== undefined) return excess.message
+  context.state.usage.responders.add(session.user, 1)
   const listening: Listening = { id: context.generateId(), session, pattern }
   session.listeners.set(listening.id, listening)
   context.state.listening.add(pattern, listening)
@@ -25,6 +29,7 @@ export function startListening(context: ApplyContext, session: Session, pattern:
 
 export function stopListening(state: State, listening: Listening): void {
   listening.session.listeners.delete(listening.id)
+  state.usage.responders.add(listening.session.user, -1)
   state.listening.remove(listening.pattern, listening)
   clearListenerCache(state)
 }

@@ -22,6 +22,7 @@ import { TopicTrie } from './topic-trie.ts'
 
 interface Named {
   readonly name: string
+  readonly creator?: string
 }
 
 /**
@@ -82,6 +83,8 @@ export class Exchange<Q extends Named> {
   protocolBytes = 0
   /** True for a predefined exchange such as `amq.topic`, which exists for as long as its virtual host does. */
   readonly isBuiltIn: boolean
+  /** The user who declared the exchange. Empty if it was declared without a user, or before machine version 6. */
+  readonly creator: string
   /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
   /** The bindings, indexed by key. Used only by direct exchanges. */
@@ -94,7 +97,8 @@ export class Exchange<Q extends Named> {
   readonly #shares = new Map<Binding<Q>, Share>()
   #listed: readonly Binding<Q>[] | undefined
 
-  constructor(name: string, settings: ExchangeSettings, isBuiltIn = false) {
+  constructor(name: string, settings: ExchangeSettings & { readonly creator?: string }, isBuiltIn = false) {
+    this.creator = settings.creator ?? ''
     this.name = name
     this.kind = settings.kind
     this.durable = settings.durable ?? true
@@ -212,6 +216,9 @@ export class Exchanges<Q extends Named> {
   readonly declared = new Set<Exchange<Q>>()
   /** For each header name, the number of consistent-hash exchanges that route by that header. */
   readonly hashedHeaders = new Tally()
+  /** The numbers of exchanges and of bindings that count toward each user's quotas. */
+  readonly byCreator = new Tally()
+  readonly bindingsByOwner = new Tally()
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   readonly #byName = new Map<string, Exchange<Q>>()
@@ -350,6 +357,7 @@ export class Exchanges<Q extends Named> {
     binding.from.add(binding)
     if (binding.to instanceof AbsentQueue) this.#absentQueues.set(binding.to.name, binding.to)
     this.#bindings++
+    this.bindingsByOwner.add(ownerOf(binding), 1)
     if (binding.from.readsHeaders) this.#headersUses++
   }
 
@@ -383,6 +391,7 @@ export class Exchanges<Q extends Named> {
     if (change > 0) this.declared.add(exchange)
     else this.declared.delete(exchange)
     if (exchange.readsHeaders) this.#headersUses += change
+    this.byCreator.add(exchange.creator, change)
     this.hashedHeaders.add(exchange.hashHeader, change)
     this.protocolBytes += change * exchange.protocolBytes
   }
@@ -398,9 +407,15 @@ export class Exchanges<Q extends Named> {
     if (known.size === 0 && binding.to instanceof AbsentQueue) this.#absentQueues.delete(binding.to.name)
     found.from.remove(found)
     this.#bindings--
+    this.bindingsByOwner.add(ownerOf(found), -1)
     if (found.from.readsHeaders) this.#headersUses--
     return found.from.autoDelete && found.from.bindings.size === 0
   }
+}
+
+/** The user toward whose quota the binding counts: the creator of its target, or else that of its source. */
+export function ownerOf<Q extends Named>({ from, to }: Binding<Q>): string {
+  return (to as Named).creator || from.creator
 }
 
 /** Identifies the binding among those with the same target. Neither names nor keys contain NUL. */

@@ -259,6 +259,8 @@ export class Consumer {
    */
   session: Session
   readonly queue: Queue
+  /** The user toward whose quota the consumer counts, also while it is detached. Empty before machine version 6. */
+  user = ''
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
   /** The channel whose prefetch limit this consumer shares with others. Undefined for most consumers. */
@@ -848,7 +850,10 @@ export interface Protocols {
   readonly redis: unknown
   /** How much a user has of each quota that concerns one protocol. */
   readonly usage: Readonly<
-    Record<'redisGroups' | 'redisPendingEntries' | 'committedOffsets' | 'producers', (user: string) => number>
+    Record<
+      'redisGroups' | 'redisConsumers' | 'redisPendingEntries' | 'committedOffsets' | 'producers',
+      (user: string) => number
+    >
   >
   /** Lets the protocols react to a newly created queue or stream. It is not called when a checkpoint is restored. */
   afterCreation(state: State, created: Queue | Stream): void

@@ -75,6 +75,8 @@ export class Partition {
   readonly #segments: StreamSegment[] = []
   #sealedBytes = 0
   #pages = 0
+  /** The creator of the stream, toward whose quotas the partition's ranges of offsets count. */
+  creator = ''
 
   /**
    * `tailFirst` is the offset that the next appended message gets. `first` is the oldest retained offset, which is

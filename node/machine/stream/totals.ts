@@ -1,4 +1,6 @@
 /** Totals over all streams, which the cluster-wide limits are checked against. */
+
+import { Tally } from '../base/tally.ts'
 import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
@@ -19,6 +21,9 @@ export class StreamTotals {
   abortedSpans = 0
   gapSpans = 0
   deletedSpans = 0
+  /** For the quotas of each stream's creator: the ranges of open and aborted transactions, and of deleted messages. */
+  readonly transactionSpansByCreator = new Tally()
+  readonly deletedSpansByCreator = new Tally()
   /**
    * The number and size of all messages that compacted streams keep, and how many of them a newer message of the same
    * key has replaced.
@@ -40,7 +45,10 @@ export class StreamTotals {
    * Adds a partition to the cluster's stream totals, or subtracts it. Call it with -1 before the partition changes, and
    * with 1 afterwards.
    */
-  count({ tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted }: Partition, change: 1 | -1): void {
+  count(
+    { tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted, creator }: Partition,
+    change: 1 | -1,
+  ): void {
     this.tailRanges += change * tail.ranges
     this.tailBytes += change * tail.recordBytes
     this.segments += change * segments.length
@@ -49,6 +57,8 @@ export class StreamTotals {
     this.abortedSpans += change * abortedSpans
     this.gapSpans += change * gapSpans
     this.deletedSpans += change * (deleted?.spans.length ?? 0)
+    if (openSpans + abortedSpans > 0) this.transactionSpansByCreator.add(creator, change * (openSpans + abortedSpans))
+    if (deleted !== undefined) this.deletedSpansByCreator.add(creator, change * deleted.spans.length)
   }
 
   /**

@@ -19,7 +19,8 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
   const add = (user: string | undefined, quota: Quota, more: number) => user && counts.add(`${user} ${quota}`, more)
-  const addLogged = ({ payer, bytes, count }: LoggedRange) => add(payer, 'diskBytes', bytes + OVERHEAD * count)
+  const addLogged = ({ payer, bytes, count, reservedBytes }: LoggedRange) =>
+    add(payer, 'diskBytes', reservedBytes ?? bytes + OVERHEAD * count)
   const cluster = { keys: 0, storeBytes: 0 }
   for (const stream of state.streams.values()) {
     const { creator, partitions, bindings, delays, kind, name } = stream
@@ -31,8 +32,14 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     add(creator, 'partitions', partitions.length)
     add(creator, 'streamBindings', bindings.size)
     delayed.forEach(addLogged)
+    for (const { payer, count } of delayed) add(payer, 'delayedMessages', count)
+    for (const { deleted, openSpans, abortedSpans } of partitions) {
+      add(creator, 'redisGaps', deleted?.spans.length ?? 0)
+      add(creator, 'transactionBatches', openSpans + abortedSpans)
+    }
     for (const group of groupsOf(stream).values()) {
       add(group.creator, 'redisGroups', 1)
+      add(group.creator, 'redisConsumers', group.consumers.size)
       add(group.creator, 'redisPendingEntries', group.pending.size)
     }
     for (const { charges, compacted, first } of users.size > 0 ? partitions : []) {
@@ -52,6 +59,13 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   if (JSON.stringify(cluster) !== JSON.stringify(state.usage.cluster))
     yield `the stores, which have ${JSON.stringify(cluster)}`
   if (users.size === 0) return
+  for (const { creator, bindings } of state.queues.values()) add(creator, 'bindings', bindings.size)
+  for (const { creator, bindings } of state.exchanges) {
+    add(creator, 'exchanges', 1)
+    for (const { to } of bindings) add(('creator' in to && to.creator) || creator, 'bindings', 1)
+  }
+  for (const { user } of state.consumers.values()) add(user, 'consumers', 1)
+  for (const { user, listeners } of state.sessions.values()) add(user, 'responders', listeners.size)
   const { producers, consumerGroups } = kafkaOf(state)
   for (const { user, partitions, transaction } of [...producers.plain.values(), ...producers.named.values()]) {
     add(user, 'producers', 1 + partitions.size)
@@ -73,10 +87,13 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   }
 }
 
-function sharesOf({ usage, name, maxKeys, maxBytes, compacted }: Stream, delayed: readonly LoggedRange[]) {
-  let [keys, bytes] = [compacted?.values ?? 0, compacted?.valueBytes ?? 0]
+function sharesOf(
+  { usage, name, maxKeys, maxBytes, compacted, keys: offsets }: Stream,
+  delayed: readonly LoggedRange[],
+) {
+  let [keys, bytes] = [compacted?.values ?? offsets?.rows.size ?? 0, compacted?.valueBytes ?? 0]
   for (const { count, bytes: size, envelope } of delayed) {
-    keys += count
+    if (compacted !== undefined || envelope.key !== undefined) keys += count
     bytes += size + count * (envelope.key ?? envelope.topic).length
   }
   return [

@@ -21,6 +21,7 @@ import {
   purge,
   use,
 } from './queues.ts'
+import { excessOf, recordedUser } from './quotas.ts'
 import { repetitionOf } from './redeclarations.ts'
 import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
@@ -93,6 +94,8 @@ export function applyCommand(
     case 'listen': {
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
+      const excess = excessOf(model, session.user, 'responders')
+      if (excess !== undefined) return excess
       model.listeners.push({ id: model.generatedId(), session, pattern: command.pattern })
       return { result: { listener: model.generatedId() } }
     }
@@ -169,6 +172,9 @@ function applyOnQueue(
       if (queue.group !== undefined) return { code: 'Precondition', message: ANY_TEXT }
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
+      if (queue.patterns.has(command.pattern)) return undefined
+      const excess = excessOf(model, queue.creator, 'bindings')
+      if (excess !== undefined) return excess
       queue.patterns.add(command.pattern)
       return undefined
     }
@@ -240,6 +246,8 @@ function consume(
   queue: ModelQueue,
   command: CommandOf<'consume' | 'receive'>,
 ): CommandResult {
+  const excess = excessOf(model, session.user, 'consumers')
+  if (excess !== undefined) return excess
   const mayDiffer = model.machineVersion >= 4 && command.isDefaultTimeout === true
   const ofQueue = mayDiffer ? model.settingOf(queue, 'visibilityTimeoutMs') : undefined
   const visibilityTimeoutMs = ofQueue ?? command.visibilityTimeoutMs
@@ -256,6 +264,7 @@ function consume(
   model.consumers.push({
     ...fields,
     reportsStarts,
+    user: recordedUser(model, session),
     isSuspended: false,
     served: false,
     lastDelivery: 0,

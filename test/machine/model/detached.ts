@@ -2,6 +2,7 @@
 import type { DetachedCommand, DetachedSettlement, ReceivedRow } from '../../../wire/model/detached.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { CommandResult } from './queues.ts'
+import { excessOf, recordedUser } from './quotas.ts'
 import { isSuspect } from './round-robin.ts'
 import { remove, requeue } from './settlement.ts'
 import {
@@ -38,7 +39,10 @@ export function take(
   const former = model.consumers.find((each) => each.queue === queue && isRepeatable(model, each, requestId))
   if (former !== undefined) repeat(model, session, former, visibilityTimeoutMs)
   else {
+    const excess = excessOf(model, session.user, 'consumers')
+    if (excess !== undefined) return excess
     model.consumers.push({
+      user: recordedUser(model, session),
       ...{ id, session, queue, prefetch: max, visibilityTimeoutMs, waitUntilMs: model.timeMs + waitMs },
       ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
       ...{ served: false, lastDelivery: 0, isReserved: false },

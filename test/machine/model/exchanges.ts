@@ -8,6 +8,7 @@ import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
 import { alternateWithPolicies } from './policies.ts'
+import { excessOf, ownerOfBinding, recordedUser } from './quotas.ts'
 import { has } from './rights.ts'
 import { areSettings } from './settings.ts'
 import {
@@ -69,7 +70,9 @@ export function applyExchangeCommand(
     }
     if (known !== undefined) return isSame(known, wanted) ? undefined : rejected('Precondition')
     if (isBuiltIn(model, name)) return rejected('Forbidden')
-    model.exchanges.push(wanted)
+    const excess = excessOf(model, session.user, 'exchanges')
+    if (excess !== undefined) return excess
+    model.exchanges.push({ ...wanted, creator: recordedUser(model, session) })
     return undefined
   }
   if (known === undefined) return rejected('NotFound')
@@ -135,6 +138,8 @@ function applyBindingCommand(
   const replaces = ifArguments !== undefined && model.machineVersion >= 5
   if (replaces && from === 'amq.topic') return rejected('Validation')
   if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
+    const excess = excessOf(model, target.creator, queue === undefined ? 'streamBindings' : 'bindings')
+    if (excess !== undefined && type === 'bindExchange' && !target.patterns.has(key)) return excess
     if (type === 'bindExchange') target.patterns.add(key)
     else target.patterns.delete(key)
     return undefined
@@ -149,10 +154,12 @@ function applyBindingCommand(
   if (type === 'unbindExchange') removeBindings(model, isThere)
   else if (exchangeNamed(model, from)!.kind === 'consistent-hash' && !isWeight(key)) return rejected('Validation')
   else {
+    const isReplacing = replaces || exchangeNamed(model, from)!.protocol !== undefined
+    const excess = excessOf(model, ownerOfBinding(model, way), 'bindings')
+    if (excess !== undefined && !model.bindings.some(isReplacing ? isAlike : isThere)) return excess
     if (!model.bindings.some(isThere)) model.bindings.push(way)
     model.bindings = model.bindings.map((each) => (isThere(each) ? way : each))
-    if (replaces || exchangeNamed(model, from)!.protocol !== undefined)
-      removeBindings(model, (each) => isAlike(each) && !isThere(each))
+    if (isReplacing) removeBindings(model, (each) => isAlike(each) && !isThere(each))
   }
   return undefined
 }

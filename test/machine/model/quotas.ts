@@ -4,7 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
-import { ANY_TEXT, type ModelCharge, type ModelState, type ModelStream } from './state.ts'
+import { ANY_TEXT, type ModelBinding, type ModelCharge, type ModelState, type ModelStream } from './state.ts'
 import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
 const OVERHEAD = 64
@@ -20,7 +20,7 @@ export function paysForDisk(model: ModelState, user: string | undefined): boolea
 
 /** The user, if its messages and values are attributed to it. */
 export function payerOf(model: ModelState, user: string | undefined): string | undefined {
-  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$/.test(name))
+  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$|^delayed/.test(name))
     ? user
     : undefined
 }
@@ -82,11 +82,13 @@ export class MessageJudge {
           return exceeded
       }
       if (store.unreserved?.includes('maxBytes') && this.#exceeds(store.creator, 'storeBytes', growth)) return exceeded
+      if (!isStore(store)) continue
       // A message that is not stored yet is an earlier one of this transaction.
       const { payer } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { payer: this.#user }
       if (bytes !== undefined) disk += bytes + OVERHEAD
       if (replaced !== undefined && payer === this.#user) disk -= replaced.bytes + OVERHEAD
     }
+    if (isLater && this.#exceeds(this.#user, 'delayedMessages', streams.length)) return exceeded
     return this.#exceeds(this.#user, 'diskBytes', disk) ? exceeded : undefined
   }
 
@@ -119,13 +121,33 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
     diskBytes: diskBytesOf(model, user),
     streamBindings: sumOf(streams.map(({ patterns }) => patterns.size)),
+    exchanges: model.exchanges.filter(({ creator }) => creator === user).length,
+    bindings:
+      sumOf(model.queues.map(({ creator, patterns }) => (creator === user ? patterns.size : 0))) +
+      model.bindings.filter((each) => ownerOfBinding(model, each) === user).length,
+    consumers: model.consumers.filter((each) => each.user === user).length,
+    responders: model.listeners.filter(({ session }) => session.user === user).length,
+    delayedMessages: model.streams.flatMap(({ delayed }) => delayed).filter(({ message }) => message.payer === user)
+      .length,
     committedOffsets: sumOf(
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
     ),
     // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
     ...{ compactedKeys: 0, compactedBytes: 0, producers: 0 },
     ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
+    ...{ redisConsumers: 0, redisGaps: 0, transactionBatches: 0 },
   }
+}
+
+/** The user that a new exchange or consumer records. */
+export function recordedUser(model: ModelState, { user }: { readonly user: string }): string {
+  return model.machineVersion >= 6 ? user : ''
+}
+
+export function ownerOfBinding(model: ModelState, { from, to }: ModelBinding): string {
+  const targets = to.startsWith('*') ? model.exchanges : [...model.queues, ...model.streams]
+  const source = model.exchanges.find(({ name }) => name === from)
+  return (!to.startsWith('?') && targets.find(({ name }) => name === to.slice(1))?.creator) || source?.creator || ''
 }
 
 /** The rejection if the user cannot have `count` more. */

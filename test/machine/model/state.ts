@@ -237,6 +237,7 @@ export interface ModelGroup {
 }
 
 export interface ModelConsumer {
+  readonly user?: string
   readonly id: number
   /** `NO_SESSION` if its deliveries are detached. */
   session: ModelSession
@@ -432,6 +433,7 @@ export interface ModelOverride {
 export const ANY_TEXT = 'any text'
 
 export interface ModelExchange extends ExchangeSettings {
+  readonly creator?: string
   readonly name: string
   protocol?: StoredQueueSettings['protocol']
 }

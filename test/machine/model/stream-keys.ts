@@ -42,9 +42,9 @@ export function keyLimitsOf(model: ModelState, known: ModelStream | undefined, g
     maxKeys: Math.max(had.maxKeys, maxKeys ?? (had.maxKeys || 100_000)),
     maxBytes: latest ? Math.max(had.maxBytes, maxBytes ?? (had.maxBytes || 2 ** 26)) : 0,
   }
-  const mayBeUnreserved = known === undefined ? (['maxKeys', 'maxBytes'] as const) : (known.unreserved ?? [])
-  const unreserved =
-    latest && model.machineVersion >= 6 ? mayBeUnreserved.filter((name) => (given[name] ?? 0) <= had[name]) : []
+  const mayBeUnreserved =
+    had.maxKeys > 0 ? (known!.unreserved ?? []) : (['maxKeys', 'maxBytes'] as const).slice(0, latest ? 2 : 1)
+  const unreserved = model.machineVersion >= 6 ? mayBeUnreserved.filter((name) => (given[name] ?? 0) <= had[name]) : []
   const added = unreserved.includes('maxKeys') ? 0 : wanted.maxKeys - (known ? countedBy(known).keys : 0)
   return exceedsStoreKeys(model, added) ? full : { ...wanted, unreserved }
 }
@@ -61,7 +61,9 @@ export function countedBy(stream: ModelStream): { readonly keys: number; readonl
       ? []
       : [
           ...[...lastsOf(stream).values()].map(({ bytes }) => bytes),
-          ...delayed.map(({ message }) => message.bytes + keyIn(stream, message.envelope)!.length),
+          ...delayed
+            .filter(({ message }) => keyIn(stream, message.envelope) !== undefined)
+            .map(({ message }) => message.bytes + keyIn(stream, message.envelope)!.length),
         ]
   return {
     keys: unreserved.includes('maxKeys') ? sizes.length : maxKeys,
@@ -96,7 +98,7 @@ export function expiriesOf({ streams }: ModelState): number[] {
 /** Judges messages one after the other, each as if those that have passed were stored. */
 export class KeyJudge {
   readonly #seen = new Map<ModelStream, { lasts: Lasts; next: number; delayed: number[] }>()
-  /** What the last message that has passed does in each store. `bytes` is undefined if it deletes its key. */
+  /** What the last message that has passed does in each stream with keys. `bytes` is undefined if it deletes its key. */
   writes: { store: ModelStream; replaced: ReturnType<Lasts['get']>; bytes: number | undefined }[] = []
 
   rejectionOf(
@@ -134,11 +136,11 @@ export class KeyJudge {
       const promised = bytesOf(after) + sumOf(seen.delayed)
       const grows = (isLater ? promised : bytesOf(after)) > bytesOf(seen.lasts)
       if (isStore(stream) && grows && promised > stream.maxBytes) return full
-      if (isStore(stream)) {
+      if (key !== undefined) {
         this.writes.push({
           store: stream,
-          replaced: isLater ? undefined : seen.lasts.get(key!),
-          bytes: after.get(key!)?.bytes,
+          replaced: isLater ? undefined : seen.lasts.get(key),
+          bytes: after.get(key)?.bytes,
         })
       }
       if (!isLater) this.#seen.set(stream, { ...seen, lasts: after, next: seen.next + 1 })

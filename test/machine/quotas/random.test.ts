@@ -18,22 +18,27 @@ const STRICT: readonly Quota[] = [
   'redisKeys',
   'redisBytes',
   'redisGroups',
+  'redisConsumers',
   'redisPendingEntries',
   'producers',
   'committedOffsets',
 ]
 
-function drawQuotas(random: Chooser) {
+/** The random logs of the reference model reach these. */
+const OF_MODEL: readonly Quota[] = ['exchanges', 'bindings', 'consumers', 'responders', 'delayedMessages']
+const DRAWN = LATER_QUOTAS.filter((quota) => !OF_MODEL.includes(quota))
+
+function drawQuotas(random: Chooser, drawn: readonly Quota[]) {
   const values = (quota: Quota) =>
     quota === 'diskBytes' ? [5000, 50_000] : quota.endsWith('Bytes') ? [0, 700] : [0, 1, 4]
   return withoutUndefined(
-    Object.fromEntries(LATER_QUOTAS.map((quota) => [quota, random.maybe(0.8, ...values(quota), null, null, null)])),
+    Object.fromEntries(drawn.map((quota) => [quota, random.maybe(0.8, ...values(quota), null, null, null)])),
   )
 }
 
-function run(seed: number, seen: Set<string>): void {
+function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
   const random = new Chooser(seed)
-  const { world, client, ann, bob, limit, used, declare } = quotaScene(drawQuotas(random))
+  const { world, client, ann, bob, limit, used, declare } = quotaScene(drawQuotas(random, drawn))
   const { machine } = world
   client.queue('q', 's')
   declare('c', { compacted: true, bind: ['c', 'x'] })
@@ -46,7 +51,7 @@ function run(seed: number, seen: Set<string>): void {
   )
   const redis = new RandomRedisClient(random, machine, NAMES)
   for (let step = 0; step < STEPS; step++) {
-    if (random.chance(0.1)) limit(drawQuotas(random), random.oneOf('ann', 'ann', 'bob'))
+    if (random.chance(0.1)) limit(drawQuotas(random, drawn), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
     const [before, { quotas }] = [machine.users.usage('ann'), machine.users.get('ann')!]
     const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
@@ -68,11 +73,17 @@ function run(seed: number, seen: Set<string>): void {
   for (const user of ['ann', 'bob']) expect(LATER_QUOTAS.filter((quota) => used(quota, user) !== 0)).toEqual([])
 }
 
-it('usage stays exact and within the quotas, and returns to zero', () => {
-  const seen = new Set<string>()
-  const isComplete = () => LATER_QUOTAS.every((quota) => seen.has(quotaNouns[quota]))
-  const property = fc.property(fc.noBias(fc.nat()), (seed) => run(seed, seen))
-  fc.assert(property, { numRuns: runs(30), endOnFailure: true })
-  for (let seed = 0; seed < 40 && !isComplete(); seed++) run(seed, seen)
-  expect([...seen]).toEqual(expect.arrayContaining(LATER_QUOTAS.map((quota) => quotaNouns[quota])))
-}, 120_000)
+// Each seed is a test of its own, so that a slow machine does not reach the timeout.
+const seen = new Set<string>()
+const seeds = fc.sample(fc.noBias(fc.nat()), runs(30))
+
+it.for(seeds)('usage stays exact and within the quotas, and returns to zero (seed %i)', { timeout: 120_000 }, (seed) =>
+  run(seed, seen),
+)
+
+it('the runs reach every quota of Kafka and Redis', () => {
+  const missing = () => DRAWN.filter((quota) => !seen.has(quotaNouns[quota]))
+  // One quota alone is reached sooner, since no other refuses the writes that lead to it.
+  for (let seed = 0; seed < 40 && missing().length > 0; seed++) run(seed, seen, missing().slice(0, 1))
+  expect(missing()).toEqual([])
+}, 300_000)

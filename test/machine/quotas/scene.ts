@@ -10,7 +10,7 @@ import type { Client, World } from '../support/world.ts'
 /** A message of `SIZE` bytes counts `CHARGE` bytes in a queue or stream. */
 export const [SIZE, CHARGE] = [36, 100]
 
-const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'], manage: true }
+const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true }
 
 /** It has the stream `s`, which is bound to its own topic. By default the machine is restored after every entry. */
 export function quotaScene(quotas: QuotaChanges, given?: World) {

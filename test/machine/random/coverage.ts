@@ -184,7 +184,9 @@ export class Coverage {
     // The model knows neither Redis nor Kafka's producers. quotas/random.test.ts reaches their quotas.
     ...texts(
       'a rejection by the quota for',
-      QUOTAS.filter((quota) => !/^(redis|compacted|producers)/.test(quota)).map((quota) => quotaNouns[quota]),
+      QUOTAS.filter((quota) => !/^(redis|compacted|producers|transaction)/.test(quota)).map(
+        (quota) => quotaNouns[quota],
+      ),
     ),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
     ...texts('a receipt with the problem', Object.values(Unsettled)),

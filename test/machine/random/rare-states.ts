@@ -152,7 +152,7 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
-    reaches: /^a rejection by the quota for (bytes on disk|bindings|committed)/,
+    reaches: /^a rejection by the quota for (bytes on disk|bindings of streams|committed)/,
     entries: [
       entry(function* (operator, model) {
         const quotas = { diskBytes: 200, streamBindings: 1, committedOffsets: 0 }
@@ -164,6 +164,26 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
         yield publish(['paid', 'x.y', 'paid', 'paid', 'paid'])
         const offsets = [{ stream: 'paid', partition: 0, offset: 0, metadata: '' }]
         yield control({ type: 'commitOffsets', group: 'paid', member: '', generation: -1, offsets })
+      }),
+    ],
+  },
+  {
+    reaches: /^a rejection by the quota for (exchanges|bindings of queues|consumers$|responders|delayed)/,
+    entries: [
+      entry(function* (operator, model) {
+        const quotas = { exchanges: 1, bindings: 1, consumers: 1, responders: 1, delayedMessages: 1 }
+        const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'] }
+        yield operator.control({ type: 'setUser', user: 'eve', rights, quotas })
+        const { control, publish } = yield* newSender(model, 'eve')
+        yield control({ type: 'declareQueue', queue: 'few' })
+        yield control({ type: 'declareStream', stream: 'later', retention: {}, bind: ['later'] })
+        for (const name of ['one', 'two']) {
+          yield control({ type: 'declareExchange', exchange: name, kind: 'direct' })
+          yield control({ type: 'bindExchange', exchange: 'one', queue: 'few', key: name })
+          yield control({ type: 'consume', queue: 'few', prefetch: 1, visibilityTimeoutMs: 100 })
+          yield control({ type: 'listen', pattern: name })
+          yield { ...publish(['later']), attributes: { delayMs: 50 } }
+        }
       }),
     ],
   },

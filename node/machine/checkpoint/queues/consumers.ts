@@ -24,6 +24,7 @@ import { type SectionCodec, type Sections, table } from '../table.ts'
 const consumerColumns = fieldsOf<Consumer>()(
   {
     requestId: since(5, text, ''),
+    user: since(6, text, ''),
     id: integer,
     /** The id of the consumer's session. It is 0 for an SQS receive whose deliveries are detached. */
     session: computed(integer, ({ session }) => session.id),
@@ -79,6 +80,7 @@ export const consumerSections = {
       if (isWaiting) state.waits.set(consumer.wait!, wait)
       addNew(into.consumers, id, consumer)
       if (consumer.ended) return
+      state.usage.consumers.add(consumer.user, 1)
       if (isReceive) queue.receives++
       if (isDetached && consumer.requestId !== '') rememberRequest(state, consumer)
       for (const { consumers } of [state, session, queue]) consumers.set(id, consumer)

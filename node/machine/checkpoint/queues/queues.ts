@@ -4,7 +4,7 @@
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { type Burst, RateLimiter } from '../../base/rate-limiter.ts'
 import { restoreTtl } from '../../delivery/ttl.ts'
-import { countSettings } from '../../lifecycle/queues.ts'
+import { addTopicBinding, countSettings } from '../../lifecycle/queues.ts'
 import { restorePolicy } from '../../state/dispatch-policy.ts'
 import type { Override } from '../../state/overrides.ts'
 import { Queue, queuedCopies, Redrive } from '../../state/state.ts'
@@ -145,8 +145,7 @@ export const queueSections = {
     rows: ({ queues }) =>
       flatMap(queues, (queue) => map([...queue.bindings].sort(), (pattern) => ({ pattern, queue }))),
     restore({ pattern, queue }, { state }) {
-      queue.bindings.add(pattern)
-      state.bindings.add(pattern, queue)
+      addTopicBinding(state, queue, pattern)
     },
   }),
   idleExpiry: table({

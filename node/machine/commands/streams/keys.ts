@@ -1,6 +1,6 @@
 /**
  * Validates the settings of `declareStream` that make a stream track its keys. Such a stream reserves its `maxKeys`
- * and `maxBytes` from the limits of the cluster. A store reserves only the limits that a declaration has named.
+ * and `maxBytes` from the limits of the cluster if a declaration has named them.
  */
 
 import { defaults, limits } from '../../../../wire/limits.ts'
@@ -51,14 +51,14 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   const grown = (given: unknown, before: number, initial: number) =>
     given === undefined ? before || initial : Math.max(before, given as number)
   const initial = initialLimitsOf(state, isStore && fields.stream === VALUE_STORE)
-  // A limit that a declaration names is reserved, unless the store has it already. Streams with keys always reserve.
+  // A limit that a declaration names is reserved, unless the stream has it already.
   const reserves = (given: unknown, before: number, isReserved = false) =>
-    isReserved || !isStore || !state.rules.countsUsage || ((given as number | undefined) ?? 0) > before
+    isReserved || !state.rules.countsUsage || ((given as number | undefined) ?? 0) > before
   const wanted = {
     maxKeys: grown(maxKeys, had.maxKeys, initial.maxKeys),
     maxBytes: isStore ? grown(maxBytes, had.maxBytes, initial.maxBytes) : 0,
-    reservesKeys: reserves(maxKeys, had.maxKeys, known?.usage.reservesKeys),
-    reservesBytes: reserves(maxBytes, had.maxBytes, known?.usage.reservesBytes),
+    reservesKeys: reserves(maxKeys, had.maxKeys, had.maxKeys > 0 && known?.usage.reservesKeys),
+    reservesBytes: !isStore || reserves(maxBytes, had.maxBytes, known?.usage.reservesBytes),
   }
   return clusterRejection(state, known, wanted) ?? wanted
 }

@@ -13,7 +13,6 @@ import { route } from '../../routing/route.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type State, timerFor } from '../../state/state.ts'
-import { chargeOfRange } from '../../stream/charges.ts'
 import { partitionOf } from '../../stream/partitioner.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { kafkaOf } from '../state/kafka.ts'
@@ -45,9 +44,7 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
 /** Counts messages that a transaction holds back from queues and other streams (`change` is 1), or releases them (-1). */
 export function countHeldRange(state: State, range: LoggedRange, change: 1 | -1): void {
   kafkaOf(state).producers.heldMessages += change * range.count
-  if (range.payer === undefined) return
-  for (const tally of [state.usage.diskBytes, state.usage.heldBytes])
-    tally.add(range.payer, change * chargeOfRange(range))
+  if (range.payer !== undefined) state.usage.diskBytes.add(range.payer, change * range.reservedBytes!)
 }
 
 export function rowsOf({ partitions, offsets, held }: KafkaTransaction): number {

@@ -33,6 +33,7 @@ export function definedStreams(state: State): DefinedStream[] {
       bindings: [...stream.bindings].sort(),
       ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
       ...(stream.maxKeys > 0 && stream.usage.reservesKeys && { maxKeys: stream.maxKeys }),
+      ...(stream.keys !== undefined && !stream.usage.reservesKeys && { keys: true }),
       ...(stream.kind === 'store' && stream.usage.reservesBytes && { maxBytes: stream.maxBytes }),
       ...(stream.kind === 'compacted' && { compacted: true }),
       ...(stream.config !== '' && { config: stream.config }),

@@ -1,12 +1,13 @@
 /** Checks what a transaction may add to the state against the cluster's limits and its user's quotas. */
 
 import { limits } from '../../../../wire/limits.ts'
+import type { Quota } from '../../../../wire/model/quotas.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { Tally } from '../../base/tally.ts'
 import { excess, limitRejection } from '../../commands/result.ts'
 import { partitionCount } from '../../commands/streams/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
+import { PlannedUsage } from '../../state/usage/planned.ts'
 import { subscribedNames, type WriteScope } from '../commands/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
 import type { RedisGroup } from '../state/group.ts'
@@ -24,8 +25,9 @@ export class Growth {
   #consumers = 0
   #pending = 0
   #spans = 0
-  /** The part of `#pending` for each user whose groups get the entries. Undefined unless such a user has the quota. */
-  #pendingByCreator: Tally | undefined
+  /** What the transaction adds to the quotas of the users who created its groups and streams, if they have quotas. */
+  #ofCreators: PlannedUsage | undefined
+  #creatorRejection: Rejection | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {
     this.#scope = scope
@@ -46,8 +48,10 @@ export class Growth {
       else if (operation.type === 'put') this.needsStore = storeOf(state) === undefined
       else if (operation.type === 'push') plan(name, 'queue')
       else if (operation.type === 'pop' && operation.to !== undefined) plan(operation.to.name, 'queue')
-      else if (operation.type === 'erase') this.#spans += operation.ids.length
-      else if (operation.type === 'claim' && operation.isForced) this.#addPending(group, operation.ids.length)
+      else if (operation.type === 'erase') {
+        this.#spans += operation.ids.length
+        this.#addToCreator(stream, 'redisGaps', operation.ids.length)
+      } else if (operation.type === 'claim' && operation.isForced) this.#addPending(group, operation.ids.length)
       else if (operation.type === 'take' && operation.holds) {
         const count = Math.min(operation.max, earlier.unread(stream, group))
         // The read itself stops at the quota, so it needs room for only one entry.
@@ -56,28 +60,26 @@ export class Growth {
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
       if (operation.type === 'pop') for (const each of subscribedNames(state, operation)) plan(each, 'queue')
       if (operation.type === 'createGroup' && group === undefined) this.#groups++
-      if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) this.#consumers++
+      if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) {
+        this.#consumers++
+        this.#addToCreator(group, 'redisConsumers', 1)
+      }
       earlier.add(operation)
     }
   }
 
-  /** `group` is undefined if the transaction itself creates it. */
   #addPending(group: RedisGroup | undefined, count: number, needed = count): void {
-    const { state, session } = this.#scope
-    const creator = group?.creator ?? session.user
     this.#pending += count
-    if (state.users.get(creator)?.quotas.redisPendingEntries === undefined) return
-    this.#pendingByCreator ??= new Tally()
-    this.#pendingByCreator.add(creator, needed)
+    this.#addToCreator(group, 'redisPendingEntries', needed)
   }
 
-  #pendingQuotaRejection(): Rejection | undefined {
-    if (this.#pendingByCreator === undefined) return undefined
-    for (const [creator, count] of this.#pendingByCreator) {
-      const rejection = quotaRejection(this.#scope.state, creator, 'redisPendingEntries', count)
-      if (rejection !== undefined) return rejection
-    }
-    return undefined
+  /** `object` is undefined if the transaction itself creates the group or stream. */
+  #addToCreator(object: { readonly creator: string } | undefined, quota: Quota, count: number): void {
+    const { state, session } = this.#scope
+    const creator = object?.creator ?? session.user
+    if (state.users.get(creator)?.quotas[quota] === undefined) return
+    this.#ofCreators ??= new PlannedUsage(state)
+    this.#creatorRejection ??= this.#ofCreators.add(creator, quota, count)
   }
 
   /** The number of ids that the transaction may need for new queues and streams. */
@@ -110,7 +112,7 @@ export class Growth {
         'consumers in Redis groups; delete those that have ended',
       ) ??
       limitRejection(state, 'redisPendingEntries', pending, this.#pending, 'pending entries; acknowledge them') ??
-      this.#pendingQuotaRejection() ??
+      this.#creatorRejection ??
       excess(
         state.streamTotals.deletedSpans,
         this.#spans,

@@ -30,17 +30,18 @@ export class RedisGroupTotals {
   groups = 0
   consumers = 0
   pending = 0
-  /** The groups of each user who has created any, and their pending entries, for the quotas. */
-  readonly byCreator = new Map<string, { groups: number; pending: number }>()
+  /** The groups of each user who has created any, and their consumers and pending entries, for the quotas. */
+  readonly byCreator = new Map<string, { groups: number; consumers: number; pending: number }>()
 
   /** Adds a group with its consumers and pending entries to the totals (`change` 1), or subtracts it (-1). */
   count({ consumers, pending, creator }: RedisGroup, change: 1 | -1): void {
     this.groups += change
     this.consumers += change * consumers.size
-    if (!this.byCreator.has(creator)) this.byCreator.set(creator, { groups: 0, pending: 0 })
+    if (!this.byCreator.has(creator)) this.byCreator.set(creator, { groups: 0, consumers: 0, pending: 0 })
     const ofCreator = this.byCreator.get(creator)!
     this.pending += change * pending.size
     ofCreator.pending += change * pending.size
+    ofCreator.consumers += change * consumers.size
     ofCreator.groups += change
     if (ofCreator.groups === 0) this.byCreator.delete(creator)
   }
@@ -61,7 +62,7 @@ export class RedisGroup {
   readonly consumers = new Map<string, RedisConsumer>()
   readonly pending = new PendingList()
   readonly #totals: RedisGroupTotals
-  readonly #ofCreator: { pending: number }
+  readonly #ofCreator: { consumers: number; pending: number }
 
   constructor(name: string, totals: RedisGroupTotals, creator: string) {
     this.name = name
@@ -75,6 +76,7 @@ export class RedisGroup {
     const consumer = { name, pending: new PendingList(), seenMs, activeMs }
     this.consumers.set(name, consumer)
     this.#totals.consumers++
+    this.#ofCreator.consumers++
     return consumer
   }
 
@@ -82,6 +84,7 @@ export class RedisGroup {
     for (const { id } of pending.toArray()) this.release(id)
     this.consumers.delete(name)
     this.#totals.consumers--
+    this.#ofCreator.consumers--
   }
 
   /** Adds a pending entry, or replaces the one with the same id. */

@@ -30,14 +30,14 @@ export class PlannedUsage {
   addValue(payer: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
     const quotas = valueQuotasOf(stream)
     this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
-    return quotas && (this.#add(payer, quotas[0], keys) ?? this.#add(payer, quotas[1], bytes))
+    return quotas && (this.add(payer, quotas[0], keys) ?? this.add(payer, quotas[1], bytes))
   }
 
   /** Plans the copies of a message in queues and uncompacted streams. Call it after `addValue` for that message. */
   addCopies(payer: string, size: number, queues: number, streams: number): Rejection | undefined {
     const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
     this.#valueBytes = 0
-    return this.#add(payer, 'diskBytes', bytes)
+    return this.add(payer, 'diskBytes', bytes)
   }
 
   /** Plans the growth of a store that has not reserved its keys or bytes. `creator` is empty if no quota applies. */
@@ -45,12 +45,13 @@ export class PlannedUsage {
     const state = this.#state
     this.#ofStores[name] += more
     const most = clusterLimit(state, limitNames[name])
-    if (more <= 0 || state.usage.cluster[name] + this.#ofStores[name] <= most) return this.#add(creator, name, more)
+    if (more <= 0 || state.usage.cluster[name] + this.#ofStores[name] <= most) return this.add(creator, name, more)
     const what = name === 'keys' ? 'keys' : 'bytes'
     return atLimit(state, limitNames[name], `streams and stores would have reserved or used more than ${most} ${what}`)
   }
 
-  #add(user: string, quota: Quota, more: number): Rejection | undefined {
+  /** Plans a change of the user's usage of any quota. */
+  add(user: string, quota: Quota, more: number): Rejection | undefined {
     if (more === 0 || this.#state.users.get(user)?.quotas[quota] === undefined) return undefined
     const key = `${quota} ${user}`
     const planned = (this.#byQuota.get(key) ?? 0) + more

@@ -9,12 +9,15 @@ import { ValueCharges } from '../../stream/value-charges.ts'
 import type { State, Stream } from '../state.ts'
 import { paysForDisk } from './payers.ts'
 
+const KEYS_FORGOTTEN_PER_STEP = 16
+
 /**
  * Updates what the stream counts toward its creator's quotas and the cluster's limits. Call it after a change of its
  * limits, partitions or bindings.
  */
 export function recountStream(state: State, stream: Stream): void {
   recountStore(state, stream)
+  for (const added of stream.partitions.slice(stream.usage.partitions)) added.creator = stream.creator
   setCount(state, stream, 'partitions', stream.partitions.length)
   setCount(state, stream, 'streamBindings', stream.bindings.size)
 }
@@ -25,7 +28,8 @@ export function recountStore(state: State, stream: Stream): void {
   const { keyed, keyless } = delayedSums
   const values = countsByUse(stream) ? compacted : undefined
   // A delayed message is stored when it is due, whatever the limits, so it counts as a new key until then.
-  const keys = values === undefined ? 0 : values.values + keyed.count + keyless.count
+  const ofStream = stream.keys === undefined ? 0 : stream.keys.rows.size + keyed.count
+  const keys = values === undefined ? ofStream : values.values + keyed.count + keyless.count
   const bytes =
     values === undefined ? 0 : values.valueBytes + keyed.bytes + keyed.characters + keyless.bytes + keyless.characters
   setCount(state, stream, 'keys', usage.reservesKeys ? maxKeys : keys)
@@ -33,7 +37,21 @@ export function recountStore(state: State, stream: Stream): void {
 }
 
 /**
- * Whether the keys or bytes that the store has count toward `storeKeys` or `storeBytes`, because it has not reserved
+ * Updates the usage of a stream with keys that has not reserved them. It first forgets a few keys whose messages
+ * are gone, and leaves the rest to the stream's retention timer. Returns the number of forgotten keys.
+ */
+export function recountKeys(state: State, stream: Stream): number {
+  const { keys, usage, partitions } = stream
+  if (keys === undefined || usage.reservesKeys) return 0
+  const [before, { first }] = [keys.rows.size, partitions[0]!]
+  keys.forgetBelow(first, KEYS_FORGOTTEN_PER_STEP)
+  if ((keys.rows.first?.offset ?? first) < first) state.timers.setNoLater(stream.ageCheck, state.timeMs)
+  recountStore(state, stream)
+  return before - keys.rows.size
+}
+
+/**
+ * Whether the keys or bytes that the stream has count toward `storeKeys` or `storeBytes`, because it has not reserved
  * them. Redis's store has limits of its own.
  */
 export function countsByUse({ usage, name }: Stream): boolean {
@@ -43,6 +61,7 @@ export function countsByUse({ usage, name }: Stream): boolean {
 /** Subtracts a deleted stream and its messages from all counters. Returns the amount of work done. */
 export function uncountStream(state: State, stream: Stream): number {
   for (const name of ['keys', 'storeBytes', 'partitions', 'streamBindings'] as const) setCount(state, stream, name, 0)
+  stream.usage.delayedMessages?.clear()
   let work = stream.usage.delayed?.clear() ?? 0
   for (const { charges, compacted, next } of stream.partitions) {
     work += (charges?.releaseBelow(next) ?? 0) + (compacted?.charges?.clear() ?? 0)
@@ -80,6 +99,8 @@ export function countDelayedUsage(state: State, stream: Stream, range: LoggedRan
   if (range.payer === undefined) return
   stream.usage.delayed ??= new Subtotal(state.usage.diskBytes)
   stream.usage.delayed.add(range.payer, change * chargeOfRange(range))
+  stream.usage.delayedMessages ??= new Subtotal(state.usage.delayedMessages)
+  stream.usage.delayedMessages.add(range.payer, change * range.count)
 }
 
 /** The quotas for the number and the size of the stream's values. An ordinary store counts toward its creator's instead. */

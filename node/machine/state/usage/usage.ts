@@ -11,7 +11,7 @@ const CHARGES_CACHED_MAX = 2 ** 14
 /** What one stream adds to the counters of its creator and of the cluster. streams.ts keeps it current. */
 export class StreamUsage {
   /**
-   * Whether the stream counts with its `maxKeys`, and with its `maxBytes`. If not, it is a store that counts with the
+   * Whether the stream counts with its `maxKeys`, and with its `maxBytes`. If not, it counts with the
    * keys or bytes that it has.
    */
   reservesKeys = true
@@ -22,13 +22,14 @@ export class StreamUsage {
   streamBindings = 0
   /** What its delayed messages count toward the quota `diskBytes`. Undefined if none ever counted. */
   delayed: Subtotal | undefined
+  /** Likewise for the quota `delayedMessages`. */
+  delayedMessages: Subtotal | undefined
 }
 
 export class Usage {
   // By the payer of each message or value.
   readonly diskBytes = new Tally()
-  /** The part of `diskBytes` for messages that Kafka transactions hold back from queues and other streams. */
-  readonly heldBytes = new Tally()
+  readonly delayedMessages = new Tally()
   readonly compactedKeys = new Tally()
   readonly compactedBytes = new Tally()
   readonly redisKeys = new Tally()
@@ -38,6 +39,11 @@ export class Usage {
   readonly storeBytes = new Tally()
   readonly partitions = new Tally()
   readonly streamBindings = new Tally()
+  /** The bindings of queues to topics, by the creator of each queue. `Exchanges` counts the other bindings. */
+  readonly topicBindings = new Tally()
+  // By the user of each session.
+  readonly consumers = new Tally()
+  readonly responders = new Tally()
   /** The use of the cluster's limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
   /**

@@ -1,0 +1,34 @@
+/**
+ * The quotas for the batches of Kafka transactions. A commit cannot be refused for the copies that it adds to queues
+ * and other streams, so each batch reserves their bytes when it is produced.
+ */
+import { isStored } from '../../routing/streams.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
+import type { Route, State, Stream } from '../../state/state.ts'
+import { bytesOfCopies } from '../../state/usage/payers.ts'
+import { chargeOfRange } from '../../stream/charges.ts'
+import type { LoggedRange } from '../../stream/tail.ts'
+
+/** Checks a transaction's batch for `stream`. `others` are the further recipients of its topic. */
+export function transactionQuotaRejection(
+  state: State,
+  stream: Stream,
+  others: Route,
+  ranges: readonly LoggedRange[],
+): Rejection | undefined {
+  const { payer } = state.usage
+  const rejection = quotaRejection(state, stream.creator, 'transactionBatches')
+  if (rejection !== undefined || payer === undefined || !isStored(others)) return rejection
+  const bytes = ranges.reduce((sum, range) => sum + chargeOfRange(range) + bytesAfterCommit(range, others), 0)
+  return quotaRejection(state, payer, 'diskBytes', bytes)
+}
+
+/** Returns the range as a transaction holds it back from `others`. */
+export function withReservation(range: LoggedRange, others: Route): LoggedRange {
+  return range.payer === undefined ? range : { ...range, reservedBytes: bytesAfterCommit(range, others) }
+}
+
+function bytesAfterCommit({ count, bytes }: LoggedRange, { queues, streams = [] }: Route): number {
+  return count * bytesOfCopies(Math.ceil(bytes / count), queues.length, streams.length)
+}
