@@ -14,5 +14,7 @@ export function useMay(): May {
 
 /** A client without a user has all permissions. */
 export function mayOf(permissions: Permissions | undefined): May {
-  return (right, subject) => permissions === undefined || isAllowed(permissions, right, subject)
+  // A pattern that is denied only for streams must not hide the actions for a queue with such a name.
+  const streams = { isStreamOrGroup: () => false }
+  return (right, subject) => permissions === undefined || isAllowed(permissions, right, subject, streams)
 }

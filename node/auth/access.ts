@@ -16,6 +16,7 @@ import {
   missingPermission,
   type Need,
   type Permissions,
+  type StreamNames,
 } from '../../wire/model/permissions.ts'
 import { systemClock } from '../base/clock.ts'
 import { type AuditEntry, FailedLoginLog, logAudit } from '../logging/audit.ts'
@@ -65,12 +66,13 @@ export interface KnownUser extends Permissions {
 }
 
 /** Looks up the users of the cluster. The state machine implements it. */
-export interface UserDirectory {
+export interface UserDirectory extends StreamNames {
   readonly count: number
   get(name: string): KnownUser | undefined
   withToken(digest: string): KnownUser | undefined
   withAccessKey(id: string): KnownUser | undefined
-  hasStream(name: string): boolean
+  /** Whether the user may publish on the topic because it may write to the stream with that name. */
+  writesStream(user: string, topic: string): boolean
 }
 
 export interface AccessOptions {
@@ -94,7 +96,8 @@ const noUsers: UserDirectory = {
   get: () => undefined,
   withToken: () => undefined,
   withAccessKey: () => undefined,
-  hasStream: () => false,
+  isStreamOrGroup: () => false,
+  writesStream: () => false,
 }
 
 export class Access {
@@ -261,10 +264,8 @@ export class Access {
         return true
       case 'user': {
         const known = this.#users.get(user.name)
-        if (isAllowed(known, permission, subject)) return true
-        // `write` for a stream includes `publish` for the topic that has the stream's name.
-        const isOwnTopic = permission === 'publish' && subject !== undefined && this.#users.hasStream(subject)
-        return isOwnTopic && isAllowed(known, 'publishTo stream', subject)
+        if (isAllowed(known, permission, subject, this.#users)) return true
+        return permission === 'publish' && subject !== undefined && this.#users.writesStream(user.name, subject)
       }
     }
   }

@@ -34,7 +34,8 @@ class Users implements UserDirectory {
     return [...this.all.values()].find(({ tokens }) => [...tokens.values()].includes(digest))
   }
 
-  hasStream = () => false
+  isStreamOrGroup = () => false
+  writesStream = () => false
 
   withAccessKey(id: string): KnownUser | undefined {
     return [...this.all.values()].find(({ accessKeys }) => accessKeys.has(id))

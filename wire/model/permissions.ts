@@ -175,6 +175,14 @@ interface Check {
   readonly action: Action
   readonly kind: ObjectKind | undefined
   readonly grants: readonly Grant[]
+  /** The subject is known to name no stream, so patterns that are denied for streams do not apply. */
+  readonly isNoStream?: boolean
+}
+
+/** Tells which names belong to streams. */
+export interface StreamNames {
+  /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
+  isStreamOrGroup(name: string): boolean
 }
 
 const checks = new Map<Need, Check>(
@@ -195,8 +203,9 @@ export function hasPlainPermission(rights: UserRights, permission: PlainRight): 
 /**
  * Whether the user's permissions allow what is needed for the subject. The subject is a name or a pattern. For a
  * pattern, every name that it matches must be allowed. Without a subject, a grant for at least one name is enough.
+ * Without `streams`, any name may be that of a stream.
  */
-export function isAllowed(user: Permissions | undefined, need: Need, subject?: string): boolean {
+export function isAllowed(user: Permissions | undefined, need: Need, subject?: string, streams?: StreamNames): boolean {
   if (user === undefined) return false
   const check = checks.get(need)
   if (check === undefined) return hasPlainPermission(user.rights, need as PlainRight)
@@ -204,8 +213,14 @@ export function isAllowed(user: Permissions | undefined, need: Need, subject?: s
   for (const { grantedBy, deniedBy } of check.grants) {
     if (!hasMatch(rights, grantedBy, grants, check, subject)) continue
     if (denied === undefined || !hasMatch(denied, deniedBy, denies, check, subject)) return true
+    if (!hasMatch(denied, deniedBy, denies, narrowed(check, subject!, streams), subject)) return true
   }
   return false
+}
+
+/** Adds to the check what is known about its subject. A subject with wildcards may match a stream. */
+function narrowed(check: Check, subject: string, streams: StreamNames | undefined): Check {
+  return streams?.isStreamOrGroup(subject) === false && !/[*#]/.test(subject) ? { ...check, isNoStream: true } : check
 }
 
 /** Whether a pattern in one of the lists passes the test. Publishes are checked by it, so it allocates nothing. */
@@ -231,8 +246,13 @@ export interface DecidingPattern {
 }
 
 /** Returns the pattern that makes `isAllowed` true, or else the denied pattern that prevents it, if there is one. */
-export function decidingPattern(user: Permissions, need: Need, subject: string): DecidingPattern | undefined {
-  const check = checks.get(need)!
+export function decidingPattern(
+  user: Permissions,
+  need: Need,
+  subject: string,
+  streams?: StreamNames,
+): DecidingPattern | undefined {
+  const check = narrowed(checks.get(need)!, subject, streams)
   const find = (lists: readonly PatternRight[], isDenied: boolean) =>
     lists
       .flatMap((permission) =>
@@ -275,7 +295,10 @@ function denies(pattern: string, check: Check, subject: string | undefined): boo
   if (!hasKind(pattern)) return overlaps(pattern, subject)
   const [kind, names] = splitKind(pattern)
   // A check without a kind, such as that of a Redis key, may be about a stream.
-  return (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined)) && overlaps(names, subject)
+  return (
+    (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined && !check.isNoStream)) &&
+    overlaps(names, subject)
+  )
 }
 
 function isOfKind(check: Check, kind: ObjectKind | undefined): boolean {

@@ -7,12 +7,14 @@ import {
   type DecidingPattern,
   decidingPattern,
   hasPlainPermission,
+  isAllowed,
   isPlainPermission,
   missingPermission,
   type Need,
   type Permission,
   patternPermissions,
   plainPermissions,
+  type StreamNames,
 } from '../../../wire/model/permissions.ts'
 
 /** `delete` is no permission of its own. It can be asked for because `configure` allows it, and `queues` does not. */
@@ -36,6 +38,7 @@ export function explain(
   action: Action,
   subject: string | undefined,
   kind?: (typeof canKinds)[number],
+  streams?: StreamNames,
 ): Decision {
   const has = (permission: string) => ({ isAllowed: true, reason: `'${user.user}' has the right '${permission}'` })
   if (isPlainPermission(action)) {
@@ -51,8 +54,12 @@ export function explain(
   // `write` for a stream includes `publish` for the topic that has the stream's name.
   const isOwnTopic = action === 'publish' && kind === 'stream'
   const need: Need = isOwnTopic ? 'publishTo stream' : kind === undefined ? action : `${action} ${kind}`
-  const found = decidingPattern(user, need, subject)
+  const found = decidingPattern(user, need, subject, streams)
   if (found === undefined) return { isAllowed: false, reason: missingPermission(user.user, action, subject) }
   const reason = `the ${found.isDenied ? 'denied ' : ''}pattern '${found.pattern}' of '${found.permission}' matches '${subject}'`
-  return { isAllowed: !found.isDenied, reason, ...found }
+  const isConditional = isOwnTopic && !found.isDenied && !isAllowed(user, 'publishTo', subject)
+  const condition = isConditional
+    ? ", but only for appends unless the stream is another user's and is bound to its name"
+    : ''
+  return { isAllowed: !found.isDenied, reason: reason + condition, ...found }
 }

@@ -306,8 +306,11 @@ async function explainPermission(
 ): Promise<void> {
   const decision = await withClient(options, async (client) => {
     const user = await userNamed(client, name)
-    const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
-    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined))
+    const streams = subject === undefined ? [] : await client.admin.streams()
+    const isStreamOrGroup = (name: string) =>
+      streams.some(({ stream, groups }) => stream === name || groups?.some(({ queue }) => queue === name))
+    const isStream = streams.some(({ stream }) => stream === subject)
+    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), { isStreamOrGroup })
   })
   await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))
   if (!decision.isAllowed) process.exitCode = 1

@@ -375,17 +375,21 @@ function denyDeadLetterTarget(state: State, session: Session, { settings }: Fiel
   const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
-  if (exchange === '')
-    return key === '#' ? deny(state, session, 'write', '#') : denyOnQueue(state, session, 'write', key)
+  if (exchange === '') return key === '#' ? deny(state, session, 'write', '#') : denyRoutingKey(state, session, key)
   if (typeof exchange !== 'string') return undefined
   const host = state.exchanges.hostOfDefault(exchange)
   if (host !== undefined) {
     return key === '#'
       ? deny(state, session, 'write', allOf(host.prefix!))
-      : denyOnQueue(state, session, 'write', host.fullName(String(key)))
+      : denyRoutingKey(state, session, host.fullName(String(key)))
   }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
   return isTopic
     ? deny(state, session, 'publish', key)
     : deny(state, session, exchange === TOPICS_EXCHANGE ? 'publish' : 'publishTo', exchange)
+}
+
+/** A routing key of a default exchange is resolved for each dead letter, and may name a stream by then. */
+function denyRoutingKey(state: State, session: Session, name: Value): Rejection | undefined {
+  return denyOnQueue(state, session, 'write', name) ?? denyOnQueue(state, session, 'write stream', name)
 }

@@ -17,7 +17,7 @@ import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { mayReject } from '../delivery/overflow.ts'
 import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
-import { denyAppend } from '../routing/authorize.ts'
+import { denyAppend, streamOnlyRoute } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
 import { acceptsStoredBatches, pauseStoredBatches } from '../routing/stored-batches.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
@@ -75,7 +75,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   if (producer?.isTransactional === false && stream.partitions[batch.partition]!.transactions.open.has(producer.id)) {
     return { code: 'Precondition', message: `the producer ${producer.id} has an open transaction in the partition` }
   }
-  const routed = route(state, topic)
+  const routed = streamOnlyRoute(state, session, topic) ?? route(state, topic)
   if ('code' in routed) return routed
   const streams = routed.streams?.filter((each) => each !== stream) ?? []
   const others: Route = { ...routed, streams: streams.length > 0 ? streams : undefined }

@@ -9,7 +9,7 @@ import { streamNameProblem } from '../../../wire/model/names.ts'
 import { notAStoreText, readKeyWrite, storeDestination } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State } from '../state/state.ts'
-import { deny } from './authorize.ts'
+import { deny, STREAM_ONLY } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
 /**
@@ -23,6 +23,7 @@ export function appendRoute(
   destination: string,
   attributes: CommonAttributes | undefined,
 ): Route | Rejection {
+  if (route === STREAM_ONLY && attributes?.stream !== destination) return deny(state, session, 'publish', destination)!
   if (attributes?.stream === undefined) {
     return attributes?.keyWrite === undefined
       ? route

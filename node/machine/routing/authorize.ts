@@ -10,7 +10,7 @@ import { patternProblem } from '../../../wire/model/names.ts'
 import { coarsePermissionFor, isAllowed, missingPermission, type Need } from '../../../wire/model/permissions.ts'
 import { isHostPattern } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Session, State } from '../state/state.ts'
+import type { Route, Session, State } from '../state/state.ts'
 import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
@@ -30,7 +30,7 @@ export function deny(
   need: Need,
   subject?: string,
 ): Rejection | undefined {
-  if (session.user === '' || isAllowed(state.users.get(session.user), need, subject)) return undefined
+  if (session.user === '' || isAllowed(state.users.get(session.user), need, subject, state)) return undefined
   if (need === 'publish' && subject !== undefined && writesStream(state, session.user, subject)) return undefined
   return forbidden(state, session, need, subject)
 }
@@ -41,9 +41,26 @@ export function forbidden({ rules }: State, { user }: Pick<Session, 'user'>, nee
   return { code: 'Forbidden', message: missingPermission(user, named, subject) }
 }
 
-/** `write` for a stream includes `publish` for the topic that has the stream's name. */
-function writesStream({ streams, users }: State, user: string, topic: string): boolean {
-  return streams.has(topic) && isAllowed(users.get(user), 'publishTo stream', topic)
+/**
+ * `write` for a stream includes `publish` for the topic that has the stream's name. A pattern that is only for streams
+ * includes it only if the stream is another user's and is bound to that topic. Otherwise whoever may create streams
+ * could reach the subscribers of any topic.
+ */
+export function writesStream({ streams, users }: State, user: string, topic: string): boolean {
+  const stream = streams.get(topic)
+  if (stream === undefined) return false
+  const standsForTopic = stream.creator !== user && stream.bindings.has(topic)
+  return isAllowed(users.get(user), standsForTopic ? 'publishTo stream' : 'publishTo', topic)
+}
+
+/** The route of an append that goes to its stream alone, since its user may not publish on the stream's topic. */
+export const STREAM_ONLY: Route = { queues: [], cost: 0 }
+
+/** Returns `STREAM_ONLY` if the user may append under the stream's name, but may not publish on that topic. */
+export function streamOnlyRoute(state: State, { user: name }: Session, topic: string): Route | undefined {
+  const user = state.users.get(name)
+  if (user === undefined || !state.streams.has(topic) || user.mayPublish(topic)) return undefined
+  return !writesStream(state, name, topic) && isAllowed(user, 'publishTo stream', topic) ? STREAM_ONLY : undefined
 }
 
 /**
@@ -57,9 +74,14 @@ export function denyAppend(state: State, session: Session, stream: string): Reje
 }
 
 /** Returns a rejection unless the session's user may publish on the topic that has the name of a present or new stream. */
-export function denyOwnTopic(state: State, session: Session, stream: string): Rejection | undefined {
+export function denyOwnTopic(
+  state: State,
+  session: Session,
+  stream: string,
+  need: Need = 'publishTo stream',
+): Rejection | undefined {
   const user = state.users.get(session.user)
-  if (user?.mayPublish(stream) || isAllowed(user, 'publishTo stream', stream)) return undefined
+  if (user?.mayPublish(stream) || isAllowed(user, need, stream)) return undefined
   return forbidden(state, session, 'publish', stream)
 }
 
@@ -97,16 +119,19 @@ export function isOwn(state: State, session: Session, name: string): boolean {
  * besides `read`.
  */
 export function mayHaveDeadLettersOf(
-  { users, queues }: State,
+  state: State,
   name: string,
   origin: string,
   previousOwner?: string,
   need: Need = 'read',
 ): boolean {
+  const { users, queues } = state
   const user = users.get(name)
   const owner = previousOwner ?? queues.get(origin)?.owner?.user
   const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
-  return !isPrivate && isAllowed(user, 'read', origin) && (need === 'read' || isAllowed(user, need, origin))
+  return (
+    !isPrivate && isAllowed(user, 'read', origin, state) && (need === 'read' || isAllowed(user, need, origin, state))
+  )
 }
 
 /**
@@ -126,11 +151,14 @@ export function denySource(state: State, session: Session, exchange: string, key
   return deny(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
-/** Returns the function that authorizes the session's publish destinations. Undefined: it may publish everywhere. */
+/**
+ * Returns the function that authorizes the session's publish destinations, or undefined if it may publish everywhere.
+ * The function returns a rejection, `STREAM_ONLY`, or undefined if the destination is allowed.
+ */
 export function publishAuthorizer(
   state: State,
   session: Session,
-): ((destination: string) => RoutingRejection | undefined) | undefined {
+): ((destination: string) => Route | RoutingRejection | undefined) | undefined {
   if (session.user === '') return undefined
   const user = state.users.get(session.user)
   const denyTopic = (topic: string): Rejection | undefined => {
@@ -156,7 +184,10 @@ export function publishAuthorizer(
     const queue = destinedQueue(destination)
     if (queue !== undefined) return denyNamed(queue)
     const target = destinedExchange(destination)
-    if (target === undefined) return denyTopic(destination)
+    if (target === undefined) {
+      const rejection = denyTopic(destination)
+      return rejection && (streamOnlyRoute(state, session, destination) ?? rejection)
+    }
     const { exchange, keys } = target
     const names = namedQueues(state, exchange, keys)
     if (exchange !== TOPICS_EXCHANGE && names === undefined)

@@ -988,6 +988,10 @@ export class State {
     this.#machineVersion = version
     this.rules = rulesOf(version)
   }
+
+  isStreamOrGroup(name: string): boolean {
+    return this.streams.has(name) || this.queues.get(name)?.group !== undefined
+  }
 }
 
 /** The attachment that effects for the session go to; undefined while it is detached or its boot is over. */

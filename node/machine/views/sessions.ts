@@ -2,6 +2,7 @@
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
+import { writesStream } from '../routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
@@ -64,7 +65,8 @@ export class UsersView extends View {
   readonly all = this.query(({ users }) => [...users])
   readonly withToken = this.query(({ users }, digest: string) => users.withToken(digest))
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
-  readonly hasStream = this.query(({ streams }, name: string) => streams.has(name))
+  readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
+  readonly writesStream = this.query(writesStream)
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
   /** The quotas that are set, of all users, with their current usage. */

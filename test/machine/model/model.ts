@@ -29,6 +29,7 @@ import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { chargeOf, excessOf, MessageJudge, payerOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
+import { isStreamOnly } from './rights.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
@@ -540,7 +541,8 @@ export class Model extends ModelState {
     topic: string,
     attributes: MessageAttributes,
   ): CommandResult | undefined {
-    if (!mayPublish(this, session, topic)) return { code: 'Forbidden', message: ANY_TEXT }
+    const isOwnAppend = attributes.stream === topic && isStreamOnly(this, session.user, topic)
+    if (!isOwnAppend && !mayPublish(this, session, topic)) return { code: 'Forbidden', message: ANY_TEXT }
     const queue = this.machineVersion >= 4 ? destinedQueue(topic) : undefined
     const exchange = this.machineVersion >= 4 ? destinedExchange(topic) : undefined
     const rejection = exchange && rejectionOfExchange(this, exchange)
@@ -599,6 +601,7 @@ export class Model extends ModelState {
 
   /** The queues that get the messages on a topic. */
   private queuesOf(topic: string): ModelQueue[] {
+    if (isStreamOnly(this, this.publisher, topic)) return []
     const only = destinedQueue(topic)
     if (only !== undefined) return this.queues.filter(({ name }) => name === only)
     return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
@@ -607,6 +610,7 @@ export class Model extends ModelState {
   /** The streams that are bound to the topic, and the one that an append names. */
   private streamsOf(topic: string, { stream: name }: MessageAttributes): ModelStream[] {
     if (destinedQueue(topic) !== undefined) return []
+    if (isStreamOnly(this, this.publisher, topic)) return this.streams.filter((each) => each.name === name)
     const bound = streamsReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
     return this.streams.filter((stream) => stream.name === name || bound.includes(stream))
   }

@@ -61,9 +61,10 @@ function isGranted(
   if (who.user === '') return true
   const user = model.users.find(({ name }) => name === who.user)
   const kinds = kind === undefined ? [] : kind === 'new-stream' ? [kind, 'stream'] : [kind]
+  const mayBeStream = /[*#]/.test(subject) || model.streamNamed(subject) || model.queueNamed(subject)?.group
   return (
     isCovered(patternsOf(user?.rights, granting, subject.startsWith('meshmq.') ? [] : kinds), subject) &&
-    !isDenied(patternsOf(user?.denied, denying, kind === undefined ? ['stream'] : kinds), subject)
+    !isDenied(patternsOf(user?.denied, denying, kind === undefined && mayBeStream ? ['stream'] : kinds), subject)
   )
 }
 
@@ -79,7 +80,20 @@ export function has(
   }
   const lists: PatternRight[] = ['read', 'write', 'configure'].includes(right) ? [right, 'queues'] : [right]
   if (isGranted(model, who, [lists, lists], subject, kind)) return true
-  return right === 'publish' && model.streamNamed(subject) !== undefined && mayPublishTo(model, who, subject, 'stream')
+  const stream = model.streamNamed(subject)
+  if (right !== 'publish' || stream === undefined) return false
+  return mayPublishTo(
+    model,
+    who,
+    subject,
+    stream.creator !== who.user && stream.patterns.has(subject) ? 'stream' : undefined,
+  )
+}
+
+/** Whether the user's appends under the name of a stream go to that stream alone. */
+export function isStreamOnly(model: ModelState, user: string | undefined, topic: string): boolean {
+  if (user === undefined || model.streamNamed(topic) === undefined) return false
+  return !has(model, { user }, 'publish', topic) && mayPublishTo(model, { user }, topic, 'stream')
 }
 
 /** Whether the user may publish to an exchange, or under the name of a stream. */

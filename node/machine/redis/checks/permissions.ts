@@ -33,11 +33,19 @@ export function denyTransaction(
     const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
     const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
     const rejection =
-      type === 'append' ? denyOwnTopic(state, session, name) : deletes ? denyDeletion(scope, name) : undefined
+      type === 'append'
+        ? denyOwnTopic(state, session, name, 'publishTo')
+        : deletes
+          ? denyDeletion(scope, name)
+          : undefined
     if (rejection !== undefined) return rejection
-    // Kafka's ACLs can deny the creation of streams, and leave all other uses of the name allowed.
-    const creates = (type === 'append' || type === 'createGroup') && operation.creates && kindOf(state, name) === 'none'
-    const denial = creates ? deny(state, session, 'configure new-stream', name) : undefined
+    // Kafka's ACLs can deny the creation or the use of a stream, and leave all other uses of its name allowed.
+    // The name may still be that of a value or a list, which an earlier operation deletes.
+    const creates = (type === 'append' || type === 'createGroup') && operation.creates && !state.streams.has(name)
+    if (!creates) continue
+    const denial =
+      deny(state, session, 'configure new-stream', name) ??
+      deny(state, session, type === 'append' ? 'write stream' : 'read stream', name)
     if (denial !== undefined) return denial
   }
   return undefined
