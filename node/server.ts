@@ -103,8 +103,15 @@ export class Node {
   readonly #port: HttpPort
   readonly #listeners: readonly Listener[]
   readonly #adapterServers: ReadonlyMap<string, TcpServer>
-  readonly #httpPublisher = new HttpPublisher((signal) => {
-    return this.connect({ name: 'http', logger: false, signal })
+  readonly #httpPublisher = new HttpPublisher({
+    clock: backgroundClock,
+    hasMessageQuotas: (user) => this.#core.replica.machine.users.hasMessageQuotas(user),
+    connect: (signal, verifiedUser) => {
+      const options = { name: 'http', logger: false, signal } as const
+      if (verifiedUser === undefined) return this.connect(options)
+      const remote = { address: undefined, bufferedBytes: 0, onDrain: () => () => {}, verifiedUser }
+      return adapterContextOf(this.#core, () => this.url).connect(options, remote)
+    },
   })
   readonly #descriptors: FileDescriptors
   readonly #certificates: Certificates | undefined

@@ -120,6 +120,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         return publishMessage(
           publisher,
           bodies,
+          user,
           (topic) => requirePermission('publish', topic),
           path,
           request,

@@ -20,6 +20,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { JsonEncoder } from '../../wire/values/json-encoder.ts'
+import type { User } from '../auth/access.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { sendJson, sendMeshError } from './answers.ts'
@@ -36,6 +37,7 @@ export interface MessagePublisher {
     body: unknown,
     options: { readonly headers: Readonly<Record<string, string>>; readonly contentType?: string },
     check: () => void,
+    user: User,
   ): Promise<{ readonly id: string }>
   /** Whether pages of this origin may connect. */
   accepts(origin: string): boolean
@@ -61,6 +63,7 @@ export function isPublishPath(path: string): boolean {
 export async function publishMessage(
   publisher: MessagePublisher,
   budget: BodyBudget,
+  user: User,
   check: (topic: string) => void,
   path: string,
   request: IncomingMessage,
@@ -79,10 +82,11 @@ export async function publishMessage(
       const type = request.headers['content-type']
       const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
       const options = { headers: readHeaders(request.headers), ...contentType }
-      return await publisher.publish(topic, body, options, () => {
+      const beforeSending = () => {
         check(topic)
         isSent = true
-      })
+      }
+      return await publisher.publish(topic, body, options, beforeSending, user)
     })
     sendJson(response, 200, { id })
   } catch (error) {

@@ -1,45 +1,97 @@
 /**
- * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses an in-process SDK client, so they take the
- * same path as all other messages. The client is created for the first message.
+ * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses in-process SDK clients, so they take the
+ * same path as all other messages. Most callers share one client. A message counts toward the quotas of its session's
+ * user, so a user with such quotas gets a client of its own.
  */
 import type { Client, PublishOptions } from '../../client/index.ts'
+import type { Clock } from '../../raft/index.ts'
+import type { User } from '../auth/access.ts'
+
+/** A user's client counts as one of its connections, so it is closed after this time without a request. */
+const IDLE_MS = 10_000
+
+export interface HttpPublisherOptions {
+  readonly clock: Pick<Clock, 'setTimer'>
+  /** Creates a client for the user, or one with all permissions. It must reject when its signal is aborted. */
+  connect(signal: AbortSignal, user?: User): Promise<Client>
+  hasMessageQuotas(user: string): boolean
+}
+
+interface Pooled {
+  readonly client: Promise<Client>
+  requests: number
+  cancelTimer?: () => void
+}
 
 export class HttpPublisher {
-  readonly #connect: (signal: AbortSignal) => Promise<Client>
+  readonly #options: HttpPublisherOptions
   readonly #closing = new AbortController()
-  #client: Promise<Client> | undefined
+  /** By user and credential, since a session ends when its credential is revoked. The shared client has the key ''. */
+  readonly #clients = new Map<string, Pooled>()
 
-  /** `connect` creates the in-process SDK client. It must reject when its signal is aborted. */
-  constructor(connect: (signal: AbortSignal) => Promise<Client>) {
-    this.#connect = connect
+  constructor(options: HttpPublisherOptions) {
+    this.#options = options
   }
 
   /**
-   * Publishes a message through the in-process client. That client has all permissions, so `check` must throw if the
-   * HTTP caller may not publish. It runs after the client has connected, because only then does a freshly started node
-   * know the current users.
+   * The shared client has all permissions, so `check` must throw if the HTTP caller may not publish. It runs after that
+   * client has connected, because only then does a freshly started node know the current users and their quotas.
    */
-  async publish(topic: string, body: unknown, options: PublishOptions, check: () => void): Promise<{ id: string }> {
-    this.#client ??= this.#connect(this.#closing.signal)
-    let client: Client
-    try {
-      client = await this.#client
-    } catch (error) {
-      // The failed connection is forgotten, so that the next message connects again.
-      this.#client = undefined
-      throw error
+  publish(
+    topic: string,
+    body: unknown,
+    options: PublishOptions,
+    check: () => void,
+    user: User,
+  ): Promise<{ id: string }> {
+    const send = (client: Client) => {
+      check()
+      return client.publish(topic, body, options)
     }
-    check()
-    return client.publish(topic, body, options)
+    return this.#withClient(undefined, (shared) =>
+      this.#options.hasMessageQuotas(user.name) ? this.#withClient(user, send) : send(shared),
+    )
   }
 
   /**
-   * Closes the in-process client. Call it only after the node has stopped, since pending publishes fail without waiting
-   * for their outcome. Never rejects.
+   * Closes the in-process clients. Call it only after the node has stopped, since pending publishes fail without
+   * waiting for their outcome. Never rejects.
    */
   async close(): Promise<void> {
     this.#closing.abort()
-    const client = await this.#client?.catch(() => undefined)
-    await client?.close({ timeoutMs: 1 })
+    await Promise.all([...this.#clients].map(([key, pooled]) => this.#drop(key, pooled)))
   }
+
+  async #withClient<T>(user: User | undefined, use: (client: Client) => Promise<T>): Promise<T> {
+    const key = user === undefined ? '' : `${user.name} ${user.proof}`
+    const pooled = this.#clients.get(key) ?? this.#connect(key, user)
+    pooled.cancelTimer?.()
+    pooled.requests++
+    try {
+      return await use(await pooled.client)
+    } finally {
+      if (--pooled.requests === 0 && user !== undefined && this.#clients.get(key) === pooled)
+        pooled.cancelTimer = this.#options.clock.setTimer(IDLE_MS, () => void this.#drop(key, pooled))
+    }
+  }
+
+  #connect(key: string, user: User | undefined): Pooled {
+    const pooled = { client: this.#options.connect(this.#closing.signal, user), requests: 0 }
+    this.#clients.set(key, pooled)
+    // A client that has failed is forgotten, so that the next message connects again.
+    const drop = () => void this.#drop(key, pooled)
+    pooled.client.then(untilClosed).then(drop, drop)
+    return pooled
+  }
+
+  async #drop(key: string, pooled: Pooled): Promise<void> {
+    if (this.#clients.get(key) !== pooled) return
+    this.#clients.delete(key)
+    pooled.cancelTimer?.()
+    await pooled.client.then((client) => client.close({ timeoutMs: 1 })).catch(() => {})
+  }
+}
+
+async function untilClosed(client: Client): Promise<void> {
+  for await (const { type } of client.status()) if (type === 'closed') return
 }

@@ -306,10 +306,11 @@ async function explainPermission(
 ): Promise<void> {
   const decision = await withClient(options, async (client) => {
     const user = await userNamed(client, name)
-    const streams = subject === undefined ? [] : await client.admin.streams()
-    const isStreamOrGroup = (name: string) =>
-      streams.some(({ stream, groups }) => stream === name || groups?.some(({ queue }) => queue === name))
-    const isStream = streams.some(({ stream }) => stream === subject)
+    const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
+    // Only a denial depends on whether a queue is the group of a stream.
+    const queues = user.denied === undefined ? [] : await client.admin.queues()
+    const isStreamOrGroup = () =>
+      isStream || queues.some(({ queue, group }) => queue === subject && group !== undefined)
     return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), { isStreamOrGroup })
   })
   await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))

@@ -7,6 +7,7 @@ import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
 import { currentAttachment } from '../state/state.ts'
+import { payerOf } from '../state/usage/payers.ts'
 import { View } from './view.ts'
 
 export class SessionsView extends View {
@@ -67,6 +68,8 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly writesStream = this.query(writesStream)
+  /** Whether the user's messages count toward a quota. */
+  readonly hasMessageQuotas = this.query((state, name: string) => payerOf(state, name) !== undefined)
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
   /** The quotas that are set, of all users, with their current usage. */

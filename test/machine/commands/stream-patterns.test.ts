@@ -14,14 +14,15 @@ describe('a pattern that is denied for streams', () => {
       const frame = pipelineFrame(ann, [{ operations }])
       ann.sequence += frame.topics.length
       const effects = world.apply(frame)
-      return pipelineResultOf(effects)?.stop?.code ?? codeOf(effects)
+      const { stop } = pipelineResultOf(effects)!
+      return stop !== undefined && 'code' in stop ? stop.code : 'ok'
     }
     return { ...made, redis }
   }
 
   it('leaves queues open, but not the groups of a stream', () => {
     const { client, ann } = deniedScene()
-    client.queue('q')
+    client.queue('q', 'q')
     client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
     const consume = (queue: string) =>
       codeOf(ann.control({ type: 'consume', queue, prefetch: 1, visibilityTimeoutMs: 100 }))
@@ -39,7 +40,7 @@ describe('a pattern that is denied for streams', () => {
 
   it('forbids dead letters to a name that a stream could get later', () => {
     const { ann } = deniedScene()
-    ann.queue('q')
+    ann.queue('q', 'q')
     const settings = { deadLetter: { exchange: '', key: 'later' } }
     expect(codeOf(ann.control({ type: 'configureQueue', queue: 'q', settings }))).toBe('Forbidden')
   })
@@ -49,7 +50,7 @@ it.each([
   ['its own stream', 'own', 'Forbidden', 0],
   ['its own stream that is bound to its name', 'bound', 'Forbidden', 0],
   ["another user's unbound stream", 'unbound', 'Forbidden', 0],
-  ["another user's stream that is bound to its name", 's', 'ok', 4],
+  ["another user's stream that is bound to its name", 's', 'none', 4],
 ])('a writer of all streams appends to %s', (_, stream, ofPublish, inQueue) => {
   const { client, world, send, transactional } = quotaScene({})
   client.control({ type: 'setUser', user: 'kay', rights: { write: ['#stream:#'], configure: ['#new-stream:#'] } })

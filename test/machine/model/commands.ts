@@ -173,7 +173,7 @@ function applyOnQueue(
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
       if (queue.patterns.has(command.pattern)) return undefined
-      const excess = excessOf(model, queue.creator, 'bindings')
+      const excess = excessOf(model, queue.creator ?? '', 'bindings')
       if (excess !== undefined) return excess
       queue.patterns.add(command.pattern)
       return undefined

@@ -138,7 +138,7 @@ function applyBindingCommand(
   const replaces = ifArguments !== undefined && model.machineVersion >= 5
   if (replaces && from === 'amq.topic') return rejected('Validation')
   if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
-    const excess = excessOf(model, target.creator, queue === undefined ? 'streamBindings' : 'bindings')
+    const excess = excessOf(model, target.creator ?? '', queue === undefined ? 'streamBindings' : 'bindings')
     if (excess !== undefined && type === 'bindExchange' && !target.patterns.has(key)) return excess
     if (type === 'bindExchange') target.patterns.add(key)
     else target.patterns.delete(key)

@@ -39,8 +39,8 @@ it.each<[Quota, string, (queue: string, name: string) => ControlCommand, Control
   ['responders', 'a responder', (_, pattern) => ({ type: 'listen', pattern }), { type: 'closeSession' }],
 ])('%s refuses %s of its user alone', (quota, _, add, remove) => {
   const { ann, bob, used, publish } = quotaScene({ [quota]: 1 })
-  ann.queue('a')
-  bob.queue('b')
+  ann.control({ type: 'declareQueue', queue: 'a' })
+  bob.control({ type: 'declareQueue', queue: 'b' })
   publish('#a', 2)
   const effects = [ann.control(add('a', 'one')), ann.control(add('a', 'two')), bob.control(add('b', 'two'))]
   expect([...effects.map((each) => codeOf(each)), used(quota)]).toEqual(['ok', 'LimitExceeded', 'ok', 1])
