@@ -2,7 +2,9 @@
 import kafkajs from 'kafkajs'
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../client/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
 import type { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { deleteAcls } from '../../../node/adapters/kafka/acls/administration.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { connected, kafkaJsOf, newName, useCluster, wireClientOf } from './cluster.ts'
@@ -140,6 +142,35 @@ describe('ACLs', () => {
     ])
     await admin.deleteAcls({ filters: [filterOf()] })
     expect(await current()).toEqual({ user, hasPassword: false, tokens: [], rights: { observe: true } })
+  })
+
+  it('are deleted by many filters in several turns of the event loop, and listed once', async () => {
+    await root.admin.setUser(user, { rights: { read: Array.from({ length: 1000 }, (_, i) => `#stream:t${i}`) } })
+    let [turn, isDone] = [0, false]
+    const countTurns = () => {
+      turn++
+      if (!isDone) setImmediate(countTurns)
+    }
+    const turns = new Set<number>()
+    const filter = {
+      ...{ resourceNameFilter: null, patternTypeFilter: 1, principalFilter: `User:${user}`, hostFilter: null },
+      ...{ operation: 1, permissionType: 1 },
+      // The handler reads this field whenever it applies the filter to this user.
+      get resourceTypeFilter() {
+        turns.add(turn)
+        return 1
+      },
+    }
+    const context = { raw: RawClient.of(root), host: { publicFacts: { version: 6 } } }
+    countTurns()
+    try {
+      const response = await deleteAcls({ filters: Array(50).fill(filter) }, context as never)
+      expect(response?.filterResults?.flatMap(({ matchingAcls }) => matchingAcls).length).toBe(1000)
+    } finally {
+      isDone = true
+    }
+    expect(turns.size).toBeGreaterThan(1)
+    expect((await current()).rights).toEqual({})
   })
 
   it('show the patterns of the CLI, and do not delete them', async () => {

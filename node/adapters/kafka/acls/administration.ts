@@ -40,7 +40,8 @@ const translation: Translation = {
 export const describeAcls: Handler<'DescribeAcls'> = (filter, context) =>
   attempt(async () => {
     const resources = new Map<string, Resource & { readonly acls: Acl[] }>()
-    for (const { acl } of (await usersOf(context)).flatMap((user) => aclsOf(user, filter))) {
+    const users = await usersOf(context)
+    for (const { acl } of await runInTimeSlices(systemClock, aclsOfAll(users, filter))) {
       const key = `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`
       if (!resources.has(key)) resources.set(key, { ...acl, acls: [] })
       resources.get(key)!.acls.push(acl)
@@ -103,11 +104,29 @@ export const deleteAcls: Handler<'DeleteAcls'> = async ({ filters }, context) =>
   return { filterResults }
 }
 
-/** Returns the user's ACLs for each filter, and yields after each one. */
+/** Returns the ACLs of all users that the filter selects, and yields after each user. */
+function* aclsOfAll(users: readonly UserInfo[], filter: AclFilter): Generator<undefined, ShownAcl[]> {
+  const shown: ShownAcl[][] = []
+  for (const user of users) {
+    shown.push(aclsOf(user, filter))
+    yield
+  }
+  return shown.flat()
+}
+
+/**
+ * Returns the user's ACLs for each filter, and yields after each one. Only the first filter that deletes an ACL lists
+ * it, so that overlapping filters do not multiply the size of the response.
+ */
 function* matchesOf(user: UserInfo, filters: readonly AclFilter[]): Generator<undefined, ShownAcl[][]> {
   const matches: ShownAcl[][] = []
+  const listed = new Set<string>()
+  const isNew = ({ acl, wider }: ShownAcl) => {
+    const key = [acl.resourceType, acl.patternType, acl.operation, acl.permissionType, !wider, acl.resourceName].join()
+    return !listed.has(key) && listed.add(key)
+  }
   for (const filter of filters) {
-    matches.push(aclsOf(user, filter))
+    matches.push(aclsOf(user, filter).filter(isNew))
     yield
   }
   return matches
