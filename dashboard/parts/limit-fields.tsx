@@ -22,6 +22,7 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   bindings: 'Bindings of queues and exchanges',
   consumers: 'Consumers',
   responders: 'Responders',
+  queuedMessages: 'Messages in queues',
   delayedMessages: 'Delayed messages in streams',
   redisConsumers: 'Consumers of Redis groups',
   redisGaps: 'Gaps of deleted Redis entries',

@@ -1,5 +1,5 @@
 /** Quotas on a real node: messages over HTTP, and what an import reserves. */
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { TestMesh } from './mesh.ts'
 
@@ -8,6 +8,9 @@ let root: Client
 
 beforeAll(async () => {
   mesh = await TestMesh.start({ tokens: ['master'] }, 1)
+})
+
+beforeEach(async () => {
   root = await mesh.client('n1', { token: 'master' })
 })
 
@@ -44,6 +47,6 @@ it('imports a stream with keys without reserving them', async () => {
   const { streams = [] } = await root.admin.exportDefinitions()
   await stream.delete()
   await root.admin.importDefinitions({ streams })
-  await stream.append(1, { key: 'k' })
+  await stream.append('carts', 1, { key: 'k' })
   expect((await root.admin.limits()).find(({ name }) => name === 'storeKeys')?.used).toBe(1)
 })

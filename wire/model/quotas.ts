@@ -40,6 +40,8 @@ export const quotaNouns = {
   consumers: 'consumers',
   /** The user's responders to requests. */
   responders: 'responders',
+  /** The user's messages, for each queue that holds them. */
+  queuedMessages: 'messages in queues',
   /** The user's delayed messages, for each stream in which they wait. */
   delayedMessages: 'delayed messages in streams',
   /** Consumers in the Redis groups that the user has created. */

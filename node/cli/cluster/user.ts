@@ -51,6 +51,7 @@ const quotaFlags = {
   bindings: ['--max-bindings', 'maxBindings'],
   consumers: ['--max-consumers', 'maxConsumers'],
   responders: ['--max-responders', 'maxResponders'],
+  queuedMessages: ['--max-queued-messages', 'maxQueuedMessages'],
   delayedMessages: ['--max-delayed-messages', 'maxDelayedMessages'],
   redisConsumers: ['--max-redis-consumers', 'maxRedisConsumers'],
   redisGaps: ['--max-redis-gaps', 'maxRedisGaps'],

@@ -676,8 +676,8 @@ export class Backlog {
   #charge(part: keyof BacklogCharges, range: MessageRange, change: 1 | -1): MessageRange {
     const charge = range.metadata?.charge
     if (charge === undefined) return range
-    this.#charges ??= new BacklogCharges(charge.total)
-    this.#charges[part].add(charge.payer, change * range.count * charge.bytes)
+    this.#charges ??= new BacklogCharges(charge)
+    this.#charges[part].add(charge, change * range.count)
     return range
   }
 

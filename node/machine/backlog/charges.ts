@@ -1,15 +1,42 @@
 /** Sums the charges of the messages in one backlog, so that a purge can release them without visiting the messages. */
-import { Subtotal, type Tally } from '../base/tally.ts'
+import type { Charge } from '../base/charge.ts'
+import { Subtotal } from '../base/tally.ts'
 import type { MessageRange } from './order-key.ts'
+
+/** The bytes and the number of each payer's messages in one list. */
+export class ChargeSubtotal {
+  readonly #bytes: Subtotal
+  readonly #messages: Subtotal
+
+  constructor({ total, messages }: Charge) {
+    this.#bytes = new Subtotal(total)
+    this.#messages = new Subtotal(messages)
+  }
+
+  /** The number of payers. */
+  get size(): number {
+    return this.#bytes.size
+  }
+
+  add({ payer, bytes }: Charge, count: number): void {
+    this.#bytes.add(payer, count * bytes)
+    this.#messages.add(payer, count)
+  }
+
+  clear(): void {
+    this.#bytes.clear()
+    this.#messages.clear()
+  }
+}
 
 export class BacklogCharges {
   /** Ready messages, and possible poison messages. */
-  readonly ready: Subtotal
-  readonly delayed: Subtotal
+  readonly ready: ChargeSubtotal
+  readonly delayed: ChargeSubtotal
 
-  constructor(total: Tally) {
-    this.ready = new Subtotal(total)
-    this.delayed = new Subtotal(total)
+  constructor(charge: Charge) {
+    this.ready = new ChargeSubtotal(charge)
+    this.delayed = new ChargeSubtotal(charge)
   }
 }
 
@@ -17,4 +44,5 @@ export class BacklogCharges {
 export function countCharge({ metadata, count }: Pick<MessageRange, 'metadata' | 'count'>, change: 1 | -1): void {
   const charge = metadata?.charge
   charge?.total.add(charge.payer, change * count * charge.bytes)
+  charge?.messages.add(charge.payer, change * count)
 }

@@ -10,4 +10,6 @@ export interface Charge {
   readonly bytes: number
   /** The bytes of all users in the state, which the lists that hold the message update. */
   readonly total: Tally
+  /** Likewise the numbers of their messages, for the quota `queuedMessages`. */
+  readonly messages: Tally
 }

@@ -64,7 +64,9 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     return precondition(`${cause}: remove that setting for the move`)
   }
   // No quota refuses what a group reads. Without this check, seeks and moves could copy a stream again and again.
-  const excess = movesUnread ? quotaRejection(state, queue.creator, 'diskBytes') : undefined
+  const excess = movesUnread
+    ? (quotaRejection(state, queue.creator, 'diskBytes') ?? quotaRejection(state, queue.creator, 'queuedMessages'))
+    : undefined
   if (excess !== undefined) return excess
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)

@@ -31,6 +31,7 @@ const counters: { readonly [Q in Quota]: (state: State, user: string) => number 
   bindings: ({ usage, exchanges }, user) => usage.topicBindings.of(user) + exchanges.bindingsByOwner.of(user),
   consumers: ({ usage }, user) => usage.consumers.of(user),
   responders: ({ usage }, user) => usage.responders.of(user),
+  queuedMessages: ({ usage }, user) => usage.queuedMessages.of(user),
   delayedMessages: ({ usage }, user) => usage.delayedMessages.of(user),
   redisConsumers: ({ protocols }, user) => protocols.usage.redisConsumers(user),
   redisGaps: ({ streamTotals }, user) => streamTotals.deletedSpansByCreator.of(user),

@@ -1,8 +1,8 @@
 /** The dead letters that wait for the leader to copy them into streams (apply/dead-letter-copy.ts). */
 
+import { ChargeSubtotal } from '../backlog/charges.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { SortedMessages } from '../backlog/sorted-messages.ts'
-import { Subtotal } from '../base/tally.ts'
 
 interface Waiting<Stream> {
   readonly stream: Stream
@@ -13,7 +13,7 @@ interface Waiting<Stream> {
    */
   readonly bySourceId: Map<string, MessageRange>
   /** What the dead letters count toward the quota `diskBytes`. Undefined while none has counted. */
-  charges?: Subtotal
+  charges?: ChargeSubtotal
 }
 
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
@@ -85,6 +85,6 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
 function countCharges(waiting: Waiting<unknown>, { metadata, count }: MessageRange, change: 1 | -1): void {
   const charge = metadata?.charge
   if (charge === undefined) return
-  waiting.charges ??= new Subtotal(charge.total)
-  waiting.charges.add(charge.payer, change * count * charge.bytes)
+  waiting.charges ??= new ChargeSubtotal(charge)
+  waiting.charges.add(charge, change * count)
 }

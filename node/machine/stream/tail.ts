@@ -44,7 +44,7 @@ export interface LoggedRange {
   /** The user toward whose quotas the messages count. Absent for most ranges, and in the ranges of a tail. */
   readonly payer?: string
   /** What the payer has reserved for the copies of the messages, while a Kafka transaction holds them back. */
-  readonly reservedBytes?: number
+  readonly reserved?: { readonly bytes: number; readonly messages: number }
 }
 
 /** The marker that ends a Kafka transaction. A marker occupies one offset, and has no message. */

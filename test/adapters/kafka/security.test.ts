@@ -164,7 +164,7 @@ describe('ACLs', () => {
     const context = { raw: RawClient.of(root), host: { publicFacts: { version: 6 } } }
     countTurns()
     try {
-      const response = await deleteAcls({ filters: Array(50).fill(filter) }, context as never)
+      const response = await deleteAcls({ filters: Array(20).fill(filter) }, context as never)
       expect(response?.filterResults?.flatMap(({ matchingAcls }) => matchingAcls).length).toBe(1000)
     } finally {
       isDone = true

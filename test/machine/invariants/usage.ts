@@ -19,8 +19,10 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
   const add = (user: string | undefined, quota: Quota, more: number) => user && counts.add(`${user} ${quota}`, more)
-  const addLogged = ({ payer, bytes, count, reservedBytes }: LoggedRange) =>
-    add(payer, 'diskBytes', reservedBytes ?? bytes + OVERHEAD * count)
+  const addLogged = ({ payer, bytes, count, reserved }: LoggedRange) => {
+    add(payer, 'queuedMessages', reserved?.messages ?? 0)
+    add(payer, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
+  }
   const cluster = { keys: 0, storeBytes: 0 }
   for (const stream of state.streams.values()) {
     const { creator, partitions, bindings, delays, kind, name } = stream
@@ -76,6 +78,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
   }
   for (const { metadata, count } of queuedRanges(state, consumers)) {
+    add(metadata?.charge?.payer, 'queuedMessages', count)
     add(metadata?.charge?.payer, 'diskBytes', count * (metadata?.charge?.bytes ?? 0))
   }
   for (const user of users) {

@@ -15,12 +15,12 @@ function quotasOf(model: ModelState, user: string | undefined) {
 }
 
 export function paysForDisk(model: ModelState, user: string | undefined): boolean {
-  return quotasOf(model, user).diskBytes !== undefined
+  return (quotasOf(model, user).diskBytes ?? quotasOf(model, user).queuedMessages) !== undefined
 }
 
 /** The user, if its messages and values are attributed to it. */
 export function payerOf(model: ModelState, user: string | undefined): string | undefined {
-  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$|^delayed/.test(name))
+  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$|Messages$/.test(name))
     ? user
     : undefined
 }
@@ -88,6 +88,7 @@ export class MessageJudge {
       if (bytes !== undefined) disk += bytes + OVERHEAD
       if (replaced !== undefined && payer === this.#user) disk -= replaced.bytes + OVERHEAD
     }
+    if (this.#exceeds(this.#user, 'queuedMessages', queues)) return exceeded
     if (isLater && this.#exceeds(this.#user, 'delayedMessages', streams.length)) return exceeded
     return this.#exceeds(this.#user, 'diskBytes', disk) ? exceeded : undefined
   }
@@ -127,6 +128,9 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
       model.bindings.filter((each) => ownerOfBinding(model, each) === user).length,
     consumers: model.consumers.filter((each) => each.user === user).length,
     responders: model.listeners.filter(({ session }) => session.user === user).length,
+    queuedMessages: [...model.messages, ...model.streams.flatMap(({ deadCharges = [] }) => deadCharges)].filter(
+      ({ charge }) => charge?.payer === user,
+    ).length,
     delayedMessages: model.streams.flatMap(({ delayed }) => delayed).filter(({ message }) => message.payer === user)
       .length,
     committedOffsets: sumOf(

@@ -48,6 +48,22 @@ it.each<[Quota, string, (queue: string, name: string) => ControlCommand, Control
   expect(used(quota)).toBe(0)
 })
 
+it('queuedMessages counts each copy, also those that an open transaction will add', () => {
+  const { ann, bob, client, publish, redis, transactional, used } = quotaScene({ queuedMessages: 5 })
+  for (const queue of ['a', 'b']) client.queue(queue, 's')
+  const producer = transactional('a', 60_000, ann)
+  expect([producer.send(1), publish('s', 3), producer.send(1), publish('s', 3, {}, bob)]).toEqual([
+    0,
+    2,
+    'LimitExceeded',
+    0,
+  ])
+  expect(redis(ann, { type: 'push', name: 'l', count: 2, end: 'right' })).toContain('5 for messages in queues')
+  producer.end(false)
+  ann.control({ type: 'purgeQueue', queue: 'a' })
+  expect(used('queuedMessages')).toBe(1)
+})
+
 it('delayedMessages counts for the publisher in each stream, until the messages are due', () => {
   const { ann, bob, declare, publish, used, world } = quotaScene({ delayedMessages: 5 })
   declare('copy', { bind: ['s'] })

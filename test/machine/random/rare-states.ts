@@ -168,10 +168,10 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
-    reaches: /^a rejection by the quota for (exchanges|bindings of queues|consumers$|responders|delayed)/,
+    reaches: /^a rejection by the quota for (exchanges|bindings of queues|consumers$|responders|delayed|messages)/,
     entries: [
       entry(function* (operator, model) {
-        const quotas = { exchanges: 1, bindings: 1, consumers: 1, responders: 1, delayedMessages: 1 }
+        const quotas = { exchanges: 1, bindings: 1, consumers: 1, responders: 1, delayedMessages: 1, queuedMessages: 1 }
         const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'] }
         yield operator.control({ type: 'setUser', user: 'eve', rights, quotas })
         const { control, publish } = yield* newSender(model, 'eve')
@@ -182,6 +182,7 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
           yield control({ type: 'bindExchange', exchange: 'one', queue: 'few', key: name })
           yield control({ type: 'consume', queue: 'few', prefetch: 1, visibilityTimeoutMs: 100 })
           yield control({ type: 'listen', pattern: name })
+          yield publish(['#few'])
           yield { ...publish(['later']), attributes: { delayMs: 50 } }
         }
       }),

@@ -5,11 +5,13 @@ import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { small, streamScene } from '../support/stream-scene.ts'
 import { codeOf, resultOf, World } from '../support/world.ts'
 
-function groupsScene(groups: number) {
+function groupsScene(groups: number, user?: string) {
   const made = streamScene(new World())
   const { client, world } = made
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['#'] })
-  for (let i = 0; i < groups; i++) client.control({ type: 'declareGroup', stream: 's', queue: `s.${i}` })
+  if (user !== undefined) client.control({ type: 'setUser', user, rights: { queues: ['#'] } })
+  const creator = user === undefined ? client : world.open({ user })
+  for (let i = 0; i < groups; i++) creator.control({ type: 'declareGroup', stream: 's', queue: `s.${i}` })
   const ids = [...world.machine.streamGroups.ids()]
   const remove = (group: number, places: object[]) => {
     const messages = places.map((place) => ({
@@ -47,4 +49,17 @@ it('limits the removed messages of a group and of all groups, until they are pas
   expect(restoredFrom(bytesOf(world.machine.checkpoint())).queues.stats('s.0')!.group!.lag).toBe(1_000)
   client.control({ type: 'purgeQueue', queue: 's.0' })
   expect(resultOf(remove(4, [{ offset: 0 }]))).toEqual({ count: 1 })
+})
+
+it('gives the groups of one user half of the limit', () => {
+  const { publish, remove } = groupsScene(10, 'ann')
+  const each = limits.removedUnreadMax / 20
+  for (let count = 0; count <= each; count += 1_000) publish(small(1_000))
+  for (let group = 0; group < 10; group++) {
+    for (let at = 0; at < each; at += 100) {
+      const places = Array.from({ length: 100 }, (_, i) => ({ offset: at + i }))
+      expect(codeOf(remove(group, places))).toBe('ok')
+    }
+  }
+  expect(codeOf(remove(0, [{ offset: each }]))).toBe('LimitExceeded')
 })

@@ -105,7 +105,7 @@ export const producerSections = {
           [id],
           ranges.length,
           (row) => ranges[row]!,
-          ({ payer, reservedBytes }) => (payer === undefined ? [] : [reservedBytes!]),
+          ({ reserved }) => (reserved === undefined ? [] : [reserved.bytes, reserved.messages]),
           references,
         )
       yield* inTransactions(state, ({ held }, { id }) => [rowsOf(id, [...held])])
@@ -114,7 +114,8 @@ export const producerSections = {
     restore(from, rows, into) {
       const [{ producers }, id] = [kafkaOf(into.state), from.number()]
       for (const read of readRanges(from, rows, into)) {
-        const range = read.payer === undefined ? read : { ...read, reservedBytes: from.integer() }
+        const range =
+          read.payer === undefined ? read : { ...read, reserved: { bytes: from.integer(), messages: from.integer() } }
         ensure(range.index !== 0, 'a transaction holds a marker')
         countHeldRange(into.state, range, 1)
         if (id === COMMITTED) producers.committed.push(range)

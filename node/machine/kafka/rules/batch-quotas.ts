@@ -1,6 +1,6 @@
 /**
  * The quotas for the batches of Kafka transactions. A commit cannot be refused for the copies that it adds to queues
- * and other streams, so each batch reserves their bytes when it is produced.
+ * and other streams, so each batch reserves them when it is produced.
  */
 import { isStored } from '../../routing/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -26,7 +26,11 @@ export function transactionQuotaRejection(
 
 /** Returns the range as a transaction holds it back from `others`. */
 export function withReservation(range: LoggedRange, others: Route): LoggedRange {
-  return range.payer === undefined ? range : { ...range, reservedBytes: bytesAfterCommit(range, others) }
+  if (range.payer === undefined) return range
+  return {
+    ...range,
+    reserved: { bytes: bytesAfterCommit(range, others), messages: range.count * others.queues.length },
+  }
 }
 
 function bytesAfterCommit({ count, bytes }: LoggedRange, { queues, streams = [] }: Route): number {

@@ -13,15 +13,22 @@ import type { State } from '../state.ts'
 export function payerOf({ users }: State, user: string | undefined): string | undefined {
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
-  const { diskBytes, redisKeys, redisBytes, compactedKeys, compactedBytes, delayedMessages } = quotas
-  return (diskBytes ?? redisKeys ?? redisBytes ?? compactedKeys ?? compactedBytes ?? delayedMessages) === undefined
+  const { diskBytes, redisKeys, redisBytes, compactedKeys, compactedBytes, queuedMessages, delayedMessages } = quotas
+  return (diskBytes ??
+    redisKeys ??
+    redisBytes ??
+    compactedKeys ??
+    compactedBytes ??
+    queuedMessages ??
+    delayedMessages) === undefined
     ? undefined
     : user
 }
 
-/** Whether the user has the quota `diskBytes`. Only then do queues and uncompacted streams count its messages. */
+/** Whether the user has `diskBytes` or `queuedMessages`. Only then do queues and uncompacted streams count its messages. */
 export function paysForDisk({ users }: State, user: string | undefined): user is string {
-  return user !== undefined && user !== '' && users.get(user)?.quotas.diskBytes !== undefined
+  const quotas = user ? users.get(user)?.quotas : undefined
+  return quotas !== undefined && (quotas.diskBytes ?? quotas.queuedMessages) !== undefined
 }
 
 /** Returns the range with the payer of the current frame, if there is one. */

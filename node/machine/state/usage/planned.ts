@@ -37,7 +37,7 @@ export class PlannedUsage {
   addCopies(payer: string, size: number, queues: number, streams: number): Rejection | undefined {
     const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
     this.#valueBytes = 0
-    return this.add(payer, 'diskBytes', bytes)
+    return this.add(payer, 'diskBytes', bytes) ?? this.add(payer, 'queuedMessages', queues)
   }
 
   /** Plans the growth of a store that has not reserved its keys or bytes. `creator` is empty if no quota applies. */
@@ -61,7 +61,7 @@ export class PlannedUsage {
 }
 
 /**
- * Returns the end of the messages from `first` on that fit into the payer's quota `diskBytes`, at most `end`, or the
+ * Returns the end of the messages from `first` on that fit into the payer's quotas, at most `end`, or the
  * rejection if not even the first one fits. No stream of the route may be compacted.
  */
 export function endWithinQuota(
@@ -73,9 +73,12 @@ export function endWithinQuota(
   end: number,
 ): number | Rejection {
   const room = roomInQuota(state, payer, 'diskBytes')
+  const copiesMax = roomInQuota(state, payer, 'queuedMessages')
   for (let i = first, bytes = 0; i < end; i++) {
     bytes += bytesOfCopies(frame.size(i), queues.length, streams.length)
     if (bytes > room) return i > first ? i : quotaRejection(state, payer, 'diskBytes', bytes)!
+    const copies = (i - first + 1) * queues.length
+    if (copies > copiesMax) return i > first ? i : quotaRejection(state, payer, 'queuedMessages', copies)!
   }
   return end
 }

@@ -29,6 +29,7 @@ export class StreamUsage {
 export class Usage {
   // By the payer of each message or value.
   readonly diskBytes = new Tally()
+  readonly queuedMessages = new Tally()
   readonly delayedMessages = new Tally()
   readonly compactedKeys = new Tally()
   readonly compactedBytes = new Tally()
@@ -59,7 +60,7 @@ export class Usage {
     const known = this.#charges.get(payer)?.get(bytes)
     if (known !== undefined) return known
     if (++this.#cached % CHARGES_CACHED_MAX === 0) this.#charges.clear()
-    const charge = { payer, bytes, total: this.diskBytes }
+    const charge = { payer, bytes, total: this.diskBytes, messages: this.queuedMessages }
     this.#charges.set(payer, (this.#charges.get(payer) ?? new Map<number, Charge>()).set(bytes, charge))
     return charge
   }
