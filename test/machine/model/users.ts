@@ -5,7 +5,6 @@ import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/contr
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
-import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
 import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
 import {
   destinedExchange,
@@ -297,7 +296,12 @@ export function setUser(
 ): CommandResult | undefined {
   const { accessKeys = {}, denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
-  if (model.machineVersion < 6 && Object.keys(quotas).some((quota) => LATER_QUOTAS.includes(quota as Quota)))
+  if (
+    model.machineVersion < 6 &&
+    Object.keys(quotas).some(
+      (quota) => !/^(queues|dedupIds|connections|schedules|keys|storeBytes|partitions)$/.test(quota),
+    )
+  )
     return rejected('Validation')
   if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')
   const isHash =
