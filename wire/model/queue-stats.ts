@@ -88,6 +88,8 @@ export interface RedriveStats {
   readonly moved: number
   /** True once the redrive or move has ended. */
   readonly isDone: boolean
+  /** True if the redrive or move was cancelled before it had finished. */
+  readonly isCancelled?: true
   /** Set if messages stayed behind, because this target queue was full or was deleted. */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }

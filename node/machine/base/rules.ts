@@ -40,6 +40,8 @@ const firstVersions = {
    * records its creator. A declaration that changes nothing needs only the permission to see its object.
    */
   hasFinePermissions: 6,
+  /** A redrive or move records that `endRedrive` has cancelled it. */
+  recordsCancelledRedrives: 6,
   /** A Kafka producer id needs `manage`, or `write` for some name. */
   checksProducerIds: 6,
   /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */

@@ -96,6 +96,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
 export const stopRedrive = onQueue((context, queue, _session, { redrive: id }) => {
   const known = typeof id === 'number' ? context.state.redrives.get(id) : undefined
   if (known?.queue !== queue) return { code: 'NotFound', message: 'the queue has no such redrive' }
+  if (!known.isDone && context.state.rules.recordsCancelledRedrives) known.isCancelled = true
   endRedrive(context.state, known)
   return undefined
 })

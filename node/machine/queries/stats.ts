@@ -113,6 +113,7 @@ function redriveStats({
   isDone,
   stoppedAt,
   isTargetDeleted,
+  isCancelled,
 }: Redrive): RedriveStats {
   return {
     redrive,
@@ -125,6 +126,7 @@ function redriveStats({
     ...(Number.isFinite(max) && { max }),
     moved,
     isDone,
+    ...(isCancelled && { isCancelled }),
     ...(stoppedAt !== '' && { stoppedBy: { queue: stoppedAt, reason: isTargetDeleted ? 'deleted' : 'full' } }),
   }
 }

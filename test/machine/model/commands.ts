@@ -216,6 +216,7 @@ function applyOnQueue(
     case 'endRedrive': {
       const known = model.redrives.find((each) => each.queue === queue && each.id === command.redrive)
       if (known === undefined) return { code: 'NotFound', message: ANY_TEXT }
+      if (!known.isDone && model.machineVersion >= 6) known.isCancelled = true
       known.isDone = true
       return undefined
     }

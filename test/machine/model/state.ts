@@ -327,6 +327,7 @@ export interface ModelRedrive {
   readonly queue: ModelQueue
   /** Undefined: each dead letter goes back to the queue that it came from. */
   to: ModelQueue | undefined
+  isCancelled?: true
   stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
   readonly origin: string | undefined
   /** It takes only the dead letters of this user's queues. */

@@ -365,7 +365,7 @@ function compareNewStats(machine: Machine, model: Model, queue: ModelQueue): voi
 function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
   const redrives = model.redrives
     .filter((each) => each.queue === queue)
-    .map(({ id: redrive, to, origin, user, reason, perSecond, isMove, max, moved, isDone, stoppedBy }) => {
+    .map(({ id: redrive, to, origin, user, reason, perSecond, isMove, max, moved, isDone, isCancelled, stoppedBy }) => {
       return {
         redrive,
         to: to?.name,
@@ -377,6 +377,7 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
         max,
         moved,
         isDone,
+        isCancelled,
         stoppedBy,
       }
     })

@@ -114,6 +114,7 @@ const redriveColumns = fieldsOf<Redrive>()(
     isTargetDeleted: since(5, flag, false),
     mayStop: since(5, flag, false),
     inOrder: since(5, flag, false),
+    isCancelled: since(6, flag, false),
     movesUnread: since(6, flag, false),
   },
   [],
