@@ -23,7 +23,7 @@ import { expireResults } from '../delivery/results.ts'
 import { appendDue, applyRetention } from '../delivery/streams.ts'
 import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
-import { updatePending } from '../lifecycle/policies.ts'
+import { updatePendingInTimer } from '../lifecycle/policies.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { deleteQueue, isIdleList, isWanted } from '../lifecycle/queues.ts'
 import { recreateList } from '../lifecycle/recreate-list.ts'
@@ -70,7 +70,7 @@ const rules: TimerRules = {
     return checked
   },
   dedup: ({ state }, _due, most) => removeExpiredIds(state, most),
-  policyUpdate: (context, _due, most) => updatePending(context, most),
+  policyUpdate: (context, _due, most) => updatePendingInTimer(context, most),
   results: ({ state }, { queue }, most) => expireResults(state, queue, most),
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {

@@ -74,6 +74,15 @@ export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 /** The cost of applying changed settings to one queue, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SETTINGS_WORK = 8
 
+/**
+ * The part of WORK_PER_ENTRY_MAX that one entry may spend on pending policies, in its commands and its timer together.
+ * So a series of policy changes neither blocks the event loop, nor uses up the budget of other commands.
+ */
+export const POLICY_WORK_PER_ENTRY_MAX = 4096
+
+/** The cost of looking up one object's policies, without the regular expressions, in the unit of WORK_PER_ENTRY_MAX. */
+export const POLICY_LOOKUP_WORK = 4
+
 /** This many steps of a policy's regular expression cost one unit of WORK_PER_ENTRY_MAX. */
 export const REGEX_STEPS_PER_WORK = 32
 

@@ -5,7 +5,7 @@
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
-import { REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK } from '../base/constants.ts'
+import { POLICY_LOOKUP_WORK, REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK } from '../base/constants.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -27,16 +27,22 @@ export function policyHolderOf({ queues, streams, exchanges }: State, key: strin
   return queues.get(key) ?? streams.get(key)
 }
 
-/** Updates pending objects until `most` units of work are done. Returns the work done. */
-export function updatePending(context: ApplyContext, most: number): number {
+/** Updates pending objects until `most` units of work or the entry's budget for policies are used. Returns the work done. */
+function updatePending(context: ApplyContext, most: number): number {
   const { policies, timers, policyUpdate } = context.state
   let work = 0
   for (const key of policies.pending) {
-    if (work >= most) break
+    if (work >= Math.min(most, context.policyWork)) break
     work += update(context, key)
   }
+  context.policyWork -= work
   if (policies.pending.size === 0) timers.stop(policyUpdate)
   return work
+}
+
+/** Runs the timer. Without budget for policies it uses up its turn, or it would be run again for each unit of work. */
+export function updatePendingInTimer(context: ApplyContext, most: number): number {
+  return context.policyWork > 0 ? updatePending(context, most) : most
 }
 
 /** Updates pending objects as part of a command, as far as the entry's budget allows. The timer updates the others. */
@@ -63,7 +69,7 @@ function update(context: ApplyContext, key: string): number {
   const subject = subjectOf(state, holder)
   const counter = { steps: 0 }
   const [policy, operator] = [false, true].map((kind) => subject && state.policies.match(subject, kind, counter))
-  const work = 1 + Math.floor(counter.steps / REGEX_STEPS_PER_WORK)
+  const work = POLICY_LOOKUP_WORK + Math.floor(counter.steps / REGEX_STEPS_PER_WORK)
   if (holder.policies?.policy === policy && holder.policies?.operator === operator) return work
   const applied = (policy ?? operator) && new AppliedPolicies(policy, operator)
   if (holder instanceof Queue) {

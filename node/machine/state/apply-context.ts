@@ -10,6 +10,7 @@ import {
   COMMAND_WORK_PER_ENTRY_MAX,
   DEAD_LETTER_ROUTING_PER_ENTRY_MAX,
   MATCHING_WORK_PER_ENTRY_MAX,
+  POLICY_WORK_PER_ENTRY_MAX,
   REFILL_WORK_PER_ENTRY_MAX,
   ROUTING_PER_ENTRY_MAX,
   WORK_PER_ENTRY_MAX,
@@ -71,6 +72,8 @@ export class ApplyContext {
   routing = ROUTING_PER_ENTRY_MAX
   /** Remaining routing budget for republished dead letters. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
+  /** What is left of the entry's budget for pending policies. */
+  policyWork: number = POLICY_WORK_PER_ENTRY_MAX
   readonly #walkedBefore: number
   /**
    * How many unacked deliveries the entry's settle frames have scanned. This only measures the work, since the limit

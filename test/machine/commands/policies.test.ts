@@ -211,6 +211,18 @@ describe('the work for policies', () => {
     expect(lengths()).toEqual(queues.map(() => 2))
   })
 
+  it('takes a few hundred queues for each entry, and reaches all of them', () => {
+    const { world, configure, put, stats, runTimers } = policed(new World())
+    const queues = Array.from({ length: 1000 }, (_, i) => `q${i}`)
+    for (const queue of queues) configure(queue)
+    const updated = () => queues.filter((queue) => stats(queue).maxLength === 1).length
+    put('p', '^q', { 'max-length': 1 })
+    expect(updated()).toBeGreaterThan(100)
+    expect(updated()).toBeLessThan(400)
+    runTimers(world.timeMs + 100)
+    expect(updated()).toBe(1000)
+  })
+
   it('is limited by the size of the patterns in a virtual host', () => {
     const { put, client } = policed(new World())
     client.control({ type: 'addVirtualHost', virtualHost: 'other' })

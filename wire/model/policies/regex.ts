@@ -38,6 +38,8 @@ export class Regex {
   readonly #states: RegexState[] = [{ type: 'accept' }]
   /** Each lookaround comes before the automata that use it. The last automaton is the whole expression. */
   readonly #automata: Automaton[] = []
+  /** The bytes that follow a leading `^`. They rule out most names without a run of the automata. */
+  readonly #head: ByteSet[] = []
 
   /** Compiles the expression. Returns why it is invalid, unsupported or too large, if it is. */
   static compile(source: string): Regex | string {
@@ -45,6 +47,7 @@ export class Regex {
     try {
       const regex = new Regex()
       regex.#addAutomaton(parseRegex(source), false)
+      regex.#findHead()
       return regex
     } catch (error) {
       if (error instanceof RegexError) return error.message
@@ -54,6 +57,7 @@ export class Regex {
 
   /** Whether any part of the name, which is given in UTF-8, matches the expression. */
   matches(name: Uint8Array, counter: StepCounter = { steps: 0 }): boolean {
+    for (let i = 0; i < this.#head.length; i++, counter.steps++) if (!has(this.#head[i]!, name[i])) return false
     const accepted: boolean[][] = []
     const visitedIn = new Array<number>(this.#states.length).fill(-1)
     counter.steps += this.#states.length >> 4
@@ -84,6 +88,14 @@ export class Regex {
       accepted.push(positions)
     }
     return accepted.at(-1)!.includes(true)
+  }
+
+  #findHead(): void {
+    const first = this.#states[this.#automata.at(-1)!.start]!
+    if (first.type !== 'anchor' || first.anchor !== 'start') return
+    for (let state = this.#states[first.next]!; state.type === 'bytes'; state = this.#states[state.next]!) {
+      this.#head.push(state.bytes)
+    }
   }
 
   #addAutomaton(node: RegexNode, isBackward: boolean): number {
