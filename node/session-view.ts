@@ -64,6 +64,7 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     get appliedIndex() {
       return machine.appliedIndex
     },
+    defaultQueueTypeOf: (virtualHost) => routing.metadataOf(virtualHost)?.defaultQueueType ?? 'classic',
     get prefixes() {
       return routing.prefixes
     },

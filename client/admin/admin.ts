@@ -180,21 +180,21 @@ export class Admin {
     return (await this.#session.requests.query('overrides', { consistent: true }, { signal })) as QueueOverride[]
   }
 
-  /** Lists RabbitMQ's policies and operator policies of all virtual hosts. Requires `observe` or `manage`. */
+  /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
     return await new Policies(this.#session, this.#settings).list(signalOf(options))
   }
 
   /**
    * Adds a policy, or replaces the one with the same name. It applies to the queues, streams and exchanges that match
-   * it, now or later. Requires the permission `manage`, or `admin` for an operator policy. A policy that forwards
+   * it, now or later. Requires `manage` or `policymaker`, or `admin` for an operator policy. A policy that forwards
    * messages also requires `queues` and `publish` for its whole virtual host.
    */
   async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
     await new Policies(this.#session, this.#settings).set(policy, signalOf(options))
   }
 
-  /** Removes a policy. Rejects with `NotFound` if there is none. Requires `manage`, or `admin` for an operator policy. */
+  /** Removes a policy. Rejects with `NotFound` if there is none. Requires the same permission as `setPolicy`. */
   async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
     await new Policies(this.#session, this.#settings).remove(name, signalOf(options))
   }

@@ -11,6 +11,7 @@ import {
   type ExchangeTarget,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
+import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/metadata.ts'
 import {
   checkExchangeName,
   checkPattern,
@@ -39,6 +40,7 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import type { QuotaChanges } from '../../wire/model/quotas.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
+import { ROOT_HOST } from '../../wire/model/virtual-host.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
@@ -55,6 +57,8 @@ import { checkVirtualHost } from './virtual-hosts.ts'
 export interface Definitions {
   /** The names of the virtual hosts, without `/`. Their queues and exchanges appear under their full names. */
   readonly virtualHosts?: readonly string[]
+  /** The metadata of the virtual hosts that have any, which may include `/`. */
+  readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
   /** The queues, except exclusive ones. */
   readonly queues?: readonly {
     /** The name of the queue. */
@@ -137,6 +141,8 @@ export interface Definitions {
     readonly rights?: UserRights
     readonly denied?: DeniedPatterns
     readonly quotas?: QuotaChanges
+    /** The tags and regular expressions that RabbitMQ's tools have set. They are only displayed, and grant nothing. */
+    readonly metadata?: Readonly<Record<string, string>>
   }[]
   /** The schedules, with their encoded messages. Past runs are not part of them. */
   readonly schedules?: readonly ScheduleDefinition[]
@@ -191,7 +197,7 @@ const STREAM_FIELDS = [
   'config',
 ]
 
-const USER_FIELDS = ['user', 'password', 'scram', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas']
+const USER_FIELDS = ['user', 'password', 'scram', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas', 'metadata']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
   const queues: DefinedQueue[] = []
@@ -204,11 +210,12 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     schedules.push(...(part.schedules ?? []))
     after = part.after
   }
-  const { virtualHosts, policies, limits, exchanges = [], settings = [], users = [] } = first ?? {}
+  const { virtualHosts, virtualHostMetadata, policies, limits, exchanges = [], settings = [], users = [] } = first ?? {}
   const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
   return {
     ...(limits && { limits }),
     ...(virtualHosts && { virtualHosts }),
+    ...(virtualHostMetadata && { virtualHostMetadata }),
     queues,
     ...(streams && { streams }),
     ...(exchanges.length > 0 && { exchanges }),
@@ -238,6 +245,7 @@ function withSortedSettings<Row extends { readonly settings: object }>(row: Row)
 export function readDefinitions(value: unknown): Definitions {
   const known = [
     'virtualHosts',
+    'virtualHostMetadata',
     'queues',
     'streams',
     'exchanges',
@@ -249,6 +257,7 @@ export function readDefinitions(value: unknown): Definitions {
   ]
   const {
     virtualHosts,
+    virtualHostMetadata,
     queues,
     streams,
     exchanges,
@@ -259,6 +268,11 @@ export function readDefinitions(value: unknown): Definitions {
     limits = {},
   } = fieldsOf('the definitions', value, known)
   for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
+  for (const each of listOf('virtualHostMetadata', virtualHostMetadata)) {
+    const { name, ...metadata } = fieldsOf('the metadata of a virtual host', each)
+    if (name !== ROOT_HOST) checkVirtualHost(name)
+    about(`the virtual host '${name}'`, () => rejectProblem(virtualHostMetadataProblem(metadata)))
+  }
   for (const each of listOf('queues', queues)) {
     const {
       queue,

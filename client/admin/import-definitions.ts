@@ -9,6 +9,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
+import { METADATA_VERSION } from '../../wire/model/metadata.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
 import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
 import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
@@ -132,6 +133,7 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
 async function untilSupported(
   {
     virtualHosts = [],
+    virtualHostMetadata = [],
     queues = [],
     streams = [],
     exchanges = [],
@@ -151,6 +153,8 @@ async function untilSupported(
   }
   if (policies.length > 0)
     await session.machineVersion.until(POLICIES_VERSION, 'policies', settings.publishTimeoutMs, signal)
+  if (virtualHostMetadata.length > 0)
+    await session.machineVersion.until(METADATA_VERSION, 'metadata of virtual hosts', settings.publishTimeoutMs, signal)
   if (limits !== undefined) {
     await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits', settings.publishTimeoutMs, signal)
   }
@@ -193,6 +197,7 @@ async function checkCronRules(
 /** Builds the commands that import everything but the users. Each command follows those that it depends on. */
 function setupParts({
   virtualHosts = [],
+  virtualHostMetadata = [],
   queues = [],
   streams = [],
   exchanges = [],
@@ -204,6 +209,8 @@ function setupParts({
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
   for (const virtualHost of virtualHosts) add('virtual host', virtualHost, { type: 'addVirtualHost', virtualHost })
+  for (const { name, ...metadata } of virtualHostMetadata)
+    add('virtual host', name, { type: 'addVirtualHost', virtualHost: name, metadata })
   for (const { boundTo, suspended, kind, protocol, ...rest } of exchanges) {
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })

@@ -99,6 +99,10 @@ export async function untilLimitsApply(
     const feature = scram ? 'logins with SCRAM' : "prefix patterns and the permissions 'read', 'write' and 'configure'"
     await session.machineVersion.until(FINE_PERMISSIONS_VERSION, feature, settings.publishTimeoutMs, signal)
   }
+  if (rights?.policymaker !== undefined) {
+    const feature = "users with the permission 'policymaker'"
+    await session.machineVersion.until(FINE_PERMISSIONS_VERSION, feature, settings.publishTimeoutMs, signal)
+  }
   if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
   if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
   const later = LATER_QUOTAS.find((quota) => quotas[quota] !== undefined)

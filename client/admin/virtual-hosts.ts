@@ -3,8 +3,9 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/session.ts'
-import { VIRTUAL_HOSTS_VERSION, virtualHostProblem } from '../../wire/model/virtual-host.ts'
-import { rejectUnknown, type Settings } from '../base/options.ts'
+import { METADATA_VERSION, type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/metadata.ts'
+import { ROOT_HOST, VIRTUAL_HOSTS_VERSION, virtualHostProblem } from '../../wire/model/virtual-host.ts'
+import { defined, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** A virtual host, as `admin.virtualHosts` lists it. */
@@ -17,6 +18,8 @@ export interface AddVirtualHostOptions {
    * the virtual host. Default false.
    */
   readonly adopt?: boolean | undefined
+  /** Sets these fields of the metadata, also if the virtual host exists already or is `/`. */
+  readonly metadata?: VirtualHostMetadata | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
 }
@@ -51,11 +54,19 @@ export class VirtualHosts {
   }
 
   async add(virtualHost: string, options: AddVirtualHostOptions | undefined): Promise<void> {
-    rejectUnknown('addVirtualHost', options, ['adopt', 'signal'], 'second')
-    const { adopt = false, signal } = options ?? {}
-    checkVirtualHost(virtualHost)
+    rejectUnknown('addVirtualHost', options, ['adopt', 'metadata', 'signal'], 'second')
+    const { adopt = false, metadata, signal } = options ?? {}
+    if (metadata === undefined || virtualHost !== ROOT_HOST) checkVirtualHost(virtualHost)
+    if (metadata !== undefined) {
+      const problem = virtualHostMetadataProblem(metadata)
+      if (problem !== undefined) throw new MeshError('Validation', problem)
+      await this.#session.machineVersion.until(METADATA_VERSION, 'metadata of virtual hosts', this.#timeoutMs, signal)
+    }
     await this.#untilSupported(signal)
-    await this.#command({ type: 'addVirtualHost', virtualHost, adopt }, signal)
+    await this.#command(
+      { type: 'addVirtualHost', virtualHost, adopt, ...(metadata && { metadata: defined(metadata) }) },
+      signal,
+    )
   }
 
   async remove(virtualHost: string, options: RemoveVirtualHostOptions | undefined): Promise<void> {

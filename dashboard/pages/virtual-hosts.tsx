@@ -58,7 +58,10 @@ export function VirtualHosts({ route }: PageProps) {
       <Table columns={columns}>
         {hosts?.slice(offset, offset + limit).map((host) => (
           <tr key={host.name}>
-            <td class="name">{host.name}</td>
+            <td class="name">
+              {host.name}
+              {host.description && <div class="quiet">{host.description}</div>}
+            </td>
             <td class="name minor">
               <code>{allOf(host.prefix)}</code>
             </td>

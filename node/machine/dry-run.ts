@@ -87,9 +87,10 @@ export class DryRun {
 }
 
 function* copyUsers({ users }: State, { users: copies }: State): Generator<undefined> {
-  for (const { name, password, tokens, accessKeys, rights, denied, quotas } of [...users]) {
+  for (const { name, password, tokens, accessKeys, rights, denied, quotas, metadata } of [...users]) {
     const user = Object.assign(copies.add(name), { password, quotas })
     copies.setPermissions(user, rights, denied)
+    copies.setMetadata(user, metadata)
     for (const [token, digest] of tokens) copies.setToken(user, token, digest)
     for (const id of accessKeys) copies.addAccessKey(user, id)
     yield
@@ -152,6 +153,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
 function* copyExchanges(state: State, { exchanges: copies, queues, streams }: State): Generator<undefined> {
   const exchanges = [...state.exchanges]
   for (const prefix of state.exchanges.virtualHosts) copies.addVirtualHost(prefix)
+  for (const [name, metadata] of state.exchanges.virtualHostMetadata) copies.virtualHostMetadata.set(name, metadata)
   for (const each of exchanges) {
     if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
     copies.setProtocol(copies.get(each.name)!, each.protocol, each.protocolBytes)

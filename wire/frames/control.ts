@@ -9,6 +9,7 @@ import type { LimitName } from '../model/cluster-limits.ts'
 import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
+import type { UserMetadataChanges, VirtualHostMetadata } from '../model/metadata.ts'
 import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { Policy, PolicyName } from '../model/policies/policy.ts'
 import type { ProtocolDefaults } from '../model/protocol-defaults.ts'
@@ -122,6 +123,7 @@ export type ControlCommand =
       readonly password?: string | null
       readonly scram?: string | null
       readonly ifPermissions?: string
+      readonly metadata?: UserMetadataChanges
       readonly tokens?: Readonly<Record<string, string | null>>
       readonly accessKeys?: AccessKeyChanges
       readonly rights?: UserRights
@@ -363,7 +365,12 @@ export type ControlCommand =
    * Adds the virtual host with its built-in exchanges, unless it exists. Without `adopt` the command fails if existing
    * names already begin with the virtual host's prefix. Since machine version 5.
    */
-  | { readonly type: 'addVirtualHost'; readonly virtualHost: string; readonly adopt?: boolean }
+  | {
+      readonly type: 'addVirtualHost'
+      readonly virtualHost: string
+      readonly adopt?: boolean
+      readonly metadata?: VirtualHostMetadata
+    }
   /**
    * Removes the virtual host. Without `keep` the command fails while the virtual host has non-exclusive queues or
    * declared exchanges. Since machine version 5.

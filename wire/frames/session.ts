@@ -9,6 +9,7 @@ import { FrameKind, viewOf } from '../frame.ts'
 import type { LimitName } from '../model/cluster-limits.ts'
 import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
+import type { UserMetadata, VirtualHostMetadata } from '../model/metadata.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
 import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
@@ -277,6 +278,8 @@ export interface UserInfo {
   readonly hasPassword: boolean
   /** True if Kafka clients can use the password with SCRAM. Absent otherwise. */
   readonly hasScram?: true
+  /** The tags and regular expressions that RabbitMQ's tools have set. They are only displayed, and grant nothing. */
+  readonly metadata?: Readonly<Record<string, string>>
   /** Names of the tokens. */
   readonly tokens: readonly string[]
   /** The ids of the access keys. Absent if the user has none. */
@@ -394,7 +397,7 @@ export interface DefinedExchange extends ExchangeInfo {
 }
 
 /** A virtual host, as the query `virtualHosts` lists it. */
-export interface VirtualHostRow {
+export interface VirtualHostRow extends VirtualHostMetadata {
   /** The name that AMQP clients give in their address. */
   readonly name: string
   /** The first word of the full names of its queues and exchanges. */
@@ -462,6 +465,8 @@ export interface Definitions {
   readonly exchanges?: readonly DefinedExchange[]
   /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
   readonly virtualHosts?: readonly string[]
+  /** The metadata of the virtual hosts that have any, which may include `/`. */
+  readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
   /** The limits that an operator has set. Only on the first page, and absent if there is none. */
   readonly limits?: { readonly [Name in LimitName]?: number }
   /** The policies. Only on the first page, and absent if there is none. */
@@ -478,6 +483,7 @@ export interface Definitions {
     readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights: UserRights
     readonly denied?: DeniedPatterns
+    readonly metadata?: UserMetadata
     readonly quotas?: UserQuotas
   }[]
   /** Schedules come on the last pages, after all queues. Absent on a page without any. */

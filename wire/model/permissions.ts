@@ -46,6 +46,8 @@ export const plainPermissions = {
   manage: 'to purge, delete, pause or override queues',
   /** Change members and users. Includes `observe`. */
   admin: 'to change members and users',
+  /** Set and remove the policies of virtual hosts in which the user may configure every name. Since machine version 6. */
+  policymaker: 'to set the policies of virtual hosts that the user may configure',
 } as const
 
 /** A permission that applies to the topics or queues that match its patterns. */
@@ -319,10 +321,11 @@ export function exclusiveMessagesText(queue: string): string {
  * before machine version 6.
  */
 export function permissionProblem(permission: string, value: unknown, isFine = true): string | undefined {
-  if (isPlainPermission(permission))
+  const plain = Object.keys(plainPermissions).filter((name) => isFine || name !== 'policymaker')
+  if (plain.includes(permission))
     return typeof value === 'boolean' ? undefined : `the right '${permission}' is not true or false`
   if (!listNames(isFine).includes(permission)) {
-    return `there is no such right; there are ${[...listNames(isFine), ...Object.keys(plainPermissions)].join(', ')}`
+    return `there is no such right; there are ${[...listNames(isFine), ...plain].join(', ')}`
   }
   if (!Array.isArray(value)) return `the right '${permission}' is not a list of patterns`
   if (value.length > limits.permissionPatternsMax) {
@@ -365,7 +368,7 @@ export function hasFinePatterns({
 }
 
 /** Whether a valid pattern is restricted to a kind of object. In any other pattern, `#` is a whole word. */
-function hasKind(pattern: string): boolean {
+export function hasKind(pattern: string): boolean {
   return pattern[0] === '#' && pattern.length > 1 && pattern[1] !== '.'
 }
 

@@ -39,6 +39,8 @@ export interface PublicFacts {
   readonly appliedIndex: number
   /** The prefixes that virtual hosts put before the names of their queues and exchanges. */
   readonly prefixes: ReadonlySet<string>
+  /** The type of the queues that AMQP clients declare in the virtual host without `x-queue-type`. */
+  defaultQueueTypeOf(virtualHost: string): string
   /** An upper bound of the number of Redis's keys. */
   readonly keyCount: number
   /** Whether a queue or a stream has this name. */

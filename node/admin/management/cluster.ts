@@ -1,4 +1,6 @@
 /** The routes that describe the cluster: `/api/overview`, `/api/vhosts`, `/api/nodes` and `/api/whoami`. */
+
+import { tagsOf } from '../../../wire/model/user-tags.ts'
 import { parseHostPort } from '../../config/address.ts'
 import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
@@ -86,14 +88,17 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
   await view.visitQueues(({ vhost, counts }) => hosts.get(vhost)?.add(counts, call.source), only)
   const states = membersOf(call).map(({ id, connected }) => [id, connected ? 'running' : 'nodedown'])
   const common = {
-    description: '',
-    tags: [],
-    default_queue_type: 'classic',
     tracing: false,
     cluster_state: Object.fromEntries(states),
   }
   return [...hosts].map(([name, { sums, rates }]) => {
-    return { name, ...common, ...depthFields(sums), message_stats: messageStats(sums, rates) }
+    const {
+      description = '',
+      tags = [],
+      defaultQueueType = 'classic',
+    } = call.source.replica.machine.routing.metadataOf(name) ?? {}
+    const metadata = { description, tags, default_queue_type: defaultQueueType }
+    return { name, ...metadata, metadata, ...common, ...depthFields(sums), message_stats: messageStats(sums, rates) }
   })
 }
 
@@ -113,9 +118,10 @@ export function nodes(call: Call, only?: string): object[] {
   return members.map(({ id, connected }) => ({ name: id, running: connected, ...common, ...(id === node && own) }))
 }
 
-export function whoami({ access, user }: Call): object {
-  const tag = access.may(user, 'admin') ? 'administrator' : access.may(user, 'observe') ? 'monitoring' : 'management'
-  return { name: user.name || (user.kind === 'anybody' ? 'guest' : user.kind), tags: [tag] }
+export function whoami({ access, user, source }: Call): object {
+  const known = user.kind === 'user' ? source.replica.machine.users.get(user.name) : undefined
+  const tags = tagsOf(known ?? { rights: { admin: access.may(user, 'admin') } })
+  return { name: user.name || (user.kind === 'anybody' ? 'guest' : user.kind), tags }
 }
 
 function membersOf({ report }: Call) {

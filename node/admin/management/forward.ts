@@ -25,9 +25,11 @@ export async function readJson(request: IncomingMessage, isImport: boolean): Pro
     if (error.code !== 'PayloadTooLarge') throw badRequest(error.message)
     throw new ApiError(413, { error: 'payload_too_large', reason: error.message + advice })
   })
+  const type = request.headers['content-type'] ?? ''
+  const text = isImport && /^multipart\/form-data/i.test(type) ? await uploadedFile(bytes, type) : bytes.toString()
   let value: unknown
   try {
-    value = bytes.length === 0 ? {} : JSON.parse(bytes.toString())
+    value = text === '' ? {} : JSON.parse(text)
   } catch {
     throw badRequest('the body is not JSON')
   }
@@ -35,6 +37,14 @@ export async function readJson(request: IncomingMessage, isImport: boolean): Pro
     throw badRequest('the body is not a JSON object')
   if (isDeeper(value, DEPTH_MAX)) throw badRequest(`the body is nested more than ${DEPTH_MAX} deep`)
   return value as Record<string, unknown>
+}
+
+/** Returns the field `file` of a form, as `curl -F file=@definitions.json` sends it. Rejects with ApiError. */
+async function uploadedFile(bytes: Uint8Array, type: string): Promise<string> {
+  const body = new Response(new Uint8Array(bytes), { headers: { 'content-type': type } })
+  const file = (await body.formData().catch(() => undefined))?.get('file')
+  if (!file) throw badRequest("the body is not a form with the field 'file'")
+  return typeof file === 'string' ? file : await file.text()
 }
 
 function isDeeper(value: unknown, depth: number): boolean {

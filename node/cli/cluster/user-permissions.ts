@@ -5,12 +5,16 @@ import {
   finePermissions,
   hasPlainPermission,
   includesPattern,
+  isAllowed,
   isFinePermission,
   isPatternPermission,
   isPlainPermission,
   type PatternRight,
   sharesNames,
 } from '../../../wire/model/permissions.ts'
+import { allOf } from '../../../wire/model/virtual-host.ts'
+
+const DEAD_LETTERS = 'meshmq.dead-letters'
 
 export interface PermissionChanges {
   readonly changes: UserChanges
@@ -65,6 +69,13 @@ export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
     if (hasPlainPermission({ ...user.rights, ...changes.rights }, right)) {
       notes.push(`'${user.user}' still has the right '${right}', since 'manage' and 'admin' include it: deny these too`)
     } else if (!hasPlainPermission(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
+  }
+  const after = { rights: { ...user.rights, ...changes.rights }, denied: { ...user.denied, ...changes.denied } }
+  const host = [...(requested.queues ?? []), ...(requested.read ?? [])].find(
+    (each) => each === allOf(each.split('.')[0]!),
+  )
+  if (host !== undefined && isAllowed(after, 'read', DEAD_LETTERS)) {
+    notes.push(`'${user.user}' can still read the dead letters of '${host}' in '${DEAD_LETTERS}': deny that queue too`)
   }
   return { changes, notes }
 }

@@ -1,10 +1,12 @@
 /** `meshmq vhost`: adds, lists and removes the virtual hosts of AMQP clients. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
+import { defaultQueueTypes, type VirtualHostMetadata } from '../../../wire/model/metadata.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printTable } from '../io/output.ts'
 
-type Flags = SessionOptions & { readonly [Flag in 'adopt' | 'force' | 'keep' | 'yes' | 'json']?: boolean }
+type Flags = SessionOptions &
+  VirtualHostMetadata & { readonly [Flag in 'adopt' | 'force' | 'keep' | 'yes' | 'json']?: boolean }
 
 export function addVhostCommands(program: Command): void {
   const vhost = program.command('vhost').description('add, list and remove AMQP virtual hosts')
@@ -13,10 +15,14 @@ export function addVhostCommands(program: Command): void {
     .description('add a virtual host; its queues and exchanges have full names that begin with NAME.')
     .argument('<name>', 'name of the virtual host')
     .option('--adopt', 'take over the queues and exchanges whose names already have this prefix')
+    .option('--description <text>', 'set its description, also if it exists already')
+    .addOption(
+      new Option('--default-queue-type <type>', 'set the type of queues that are declared without one').choices(
+        defaultQueueTypes,
+      ),
+    )
     .addHelpText('after', example('meshmq vhost add shop'))
-  addSessionOptions(add).action((name: string, options: Flags) =>
-    withClient(options, (client) => client.admin.addVirtualHost(name, { adopt: options.adopt })),
-  )
+  addSessionOptions(add).action(addVirtualHost)
   const list = vhost
     .command('ls')
     .alias('list')
@@ -34,6 +40,13 @@ export function addVhostCommands(program: Command): void {
     .option('-y, --yes', 'with --force: do not ask for confirmation')
     .addHelpText('after', example('meshmq vhost rm shop --force'))
   addSessionOptions(remove).action(removeVirtualHost)
+}
+
+async function addVirtualHost(name: string, options: Flags): Promise<void> {
+  const { adopt, description, defaultQueueType } = options
+  const given = { ...(description !== undefined && { description }), ...(defaultQueueType && { defaultQueueType }) }
+  const metadata = Object.keys(given).length > 0 ? given : undefined
+  await withClient(options, (client) => client.admin.addVirtualHost(name, { adopt, metadata }))
 }
 
 async function listVirtualHosts(options: Flags): Promise<void> {

@@ -2,6 +2,7 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
+import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
@@ -87,7 +88,7 @@ export class QueryPermissions {
       case 'storeKeys':
         return session.require('read stream', name)
       case 'policies':
-        if (!session.may('manage')) session.require('observe')
+        if (!session.may('policymaker')) session.require('observe')
         return
       case 'hashPassword':
       case 'scramVerifiers':
@@ -127,6 +128,16 @@ export class QueryPermissions {
       this.#session.may('observe') ||
       (this.#session.may('read group', group) && this.#session.may('read stream', stream))
     )
+  }
+
+  /** Without `observe`, a user sees the policies of the virtual hosts to which it may connect. */
+  seesPoliciesOf(virtualHost: string): boolean {
+    if (this.#session.may('observe')) return true
+    const user = this.#machine.users.get(this.#session.user.name)
+    if (user === undefined || !this.#session.may('see')) return false
+    return virtualHost === ROOT_HOST
+      ? !isConfinedToHosts(user, this.#machine.routing.prefixes)
+      : mayUseHost(user, prefixOf(virtualHost))
   }
 
   seesExchange(exchange: string): boolean {

@@ -389,7 +389,7 @@ export class Queries implements QueryHandler {
       case 'overrides':
         return machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
       case 'policies':
-        return machine.queues.policies()
+        return machine.queues.policies().filter(({ virtualHost }) => permissions.seesPoliciesOf(virtualHost))
       case 'route':
         return routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers })
       case 'consumers': {

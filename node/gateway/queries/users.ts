@@ -36,7 +36,7 @@ export function userQuery(
 }
 
 function infosOf(machine: Machine): UserInfo[] {
-  return machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => ({
+  return machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas, metadata }) => ({
     user: name,
     hasPassword: password !== '',
     ...(scram !== '' && { hasScram: true }),
@@ -44,6 +44,7 @@ function infosOf(machine: Machine): UserInfo[] {
     ...(accessKeys.size > 0 && { accessKeys: [...accessKeys] }),
     rights,
     ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(metadata).length > 0 && { metadata }),
     ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.users.usage(name) }),
   }))
 }

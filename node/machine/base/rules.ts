@@ -40,6 +40,8 @@ const firstVersions = {
    * records its creator. A declaration that changes nothing needs only the permission to see its object.
    */
   hasFinePermissions: 6,
+  /** Users and virtual hosts have metadata. */
+  hasMetadata: 6,
   /** A redrive or move records that `endRedrive` has cancelled it. */
   recordsCancelledRedrives: 6,
   /** A Kafka producer id needs `manage`, or `write` for some name. */

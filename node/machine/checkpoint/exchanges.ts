@@ -22,6 +22,12 @@ export const exchangeSections = {
       exchanges.addVirtualHost(prefix)
     },
   }),
+  virtualHostMetadata: table({
+    columns: { name: text, metadata: text },
+    rows: ({ state }) =>
+      map(state.exchanges.virtualHostMetadata, ([name, each]) => ({ name, metadata: JSON.stringify(each) })),
+    restore: ({ name, metadata }, { state }) => state.exchanges.virtualHostMetadata.set(name, JSON.parse(metadata)),
+  }),
   exchanges: table({
     columns: {
       name: text,

@@ -49,6 +49,7 @@ export const Section = {
   /** Dead letters that wait to be copied into streams. */
   streamDeadLetters: 172,
   virtualHosts: 71,
+  virtualHostMetadata: 233,
   exchanges: 39,
   /** Exchanges that have `hashHeader`, `delayed`, `deduplicates` or `protocol`. */
   exchangeOptions: 72,

@@ -27,15 +27,18 @@ export const userSections = {
       name: text,
       password: text,
       scram: since(6, text, ''),
+      metadata: since(6, text, '{}'),
       ...allOf(PLAIN_PERMISSIONS, flag),
+      policymaker: since(6, flag, false),
       ...allOf(FIRST_QUOTAS, since(5, optional(real, NEVER), undefined)),
       ...allOf(LATER_QUOTAS, since(6, optional(real, NEVER), undefined)),
     },
     rows: ({ state }) =>
-      map(state.users, ({ name, password, scram, rights, quotas }) => ({
+      map(state.users, ({ name, password, scram, metadata, rights, quotas }) => ({
         name,
         password,
         scram,
+        metadata: JSON.stringify(metadata),
         ...recordOf(PLAIN_PERMISSIONS, (right) => rights[right] === true),
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
@@ -44,6 +47,7 @@ export const userSections = {
       const user = state.users.add(row.name)
       user.password = row.password
       user.scram = row.scram
+      state.users.setMetadata(user, JSON.parse(row.metadata))
       user.quotas = recordOf(
         QUOTAS.filter((quota) => row[quota] !== undefined),
         (quota) => row[quota]!,

@@ -273,8 +273,9 @@ function exclusiveMessages(queue: string): Rejection {
 function isOwnPassword({ rules, users }: State, session: Session, fields: Fields): boolean {
   const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
   if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
+  const { metadata = {} } = rules.hasMetadata ? fields : {}
   const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
-  return typeof password === 'string' && [tokens, accessKeys, rights, denied, quotas].every(isEmpty)
+  return typeof password === 'string' && [tokens, accessKeys, rights, denied, quotas, metadata].every(isEmpty)
 }
 
 /**

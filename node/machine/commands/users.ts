@@ -4,6 +4,13 @@
  */
 import { limits } from '../../../wire/limits.ts'
 import {
+  areUserMetadataChanges,
+  changedUserMetadata,
+  USER_METADATA_CHARS_MAX,
+  type UserMetadataChanges,
+  userMetadataChars,
+} from '../../../wire/model/metadata.ts'
+import {
   accessKeyProblem,
   type DeniedPatterns,
   deniedProblem,
@@ -17,6 +24,7 @@ import {
   WRAPPED_PASSWORD_HASH,
 } from '../../../wire/model/permissions.ts'
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
+import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -34,6 +42,7 @@ interface Changes {
   readonly rights: UserRights
   readonly denied: DeniedPatterns
   readonly quotas: QuotaChanges
+  readonly metadata: UserMetadataChanges
 }
 
 /** Creates the user, or changes the named fields and leaves the others. */
@@ -55,7 +64,13 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   const rejection = rejectionOf(state, known, changes) ?? accessKeyRejectionOf(users, known, changes)
   if (rejection !== undefined) return rejection
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
+  const metadata = changedUserMetadata(known?.metadata, changes.metadata)
+  const [charsBefore, chars] = [userMetadataChars(known?.metadata), userMetadataChars(metadata)]
+  state.walked += Math.floor((charsBefore + chars) / PROTOCOL_BYTES_PER_WORK)
+  if (users.metadataChars - charsBefore + chars > USER_METADATA_CHARS_MAX)
+    return limitExceeded(`the metadata of all users would have more than ${USER_METADATA_CHARS_MAX} characters`)
   const user = known ?? users.add(name)
+  users.setMetadata(user, metadata)
   if (changes.password !== undefined) user.password = changes.password ?? ''
   // The verifiers of a previous password must not stay valid.
   if (changes.password !== undefined || changes.scram === null) user.scram = changes.scram ?? ''
@@ -114,12 +129,14 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   }
   if (!isFields(denied) || !isFields(quotas)) return 'the denied patterns or the quotas are not a map'
   if (!isFields(accessKeys)) return 'the access keys are not a map'
+  const { metadata = {} } = rules.hasMetadata ? fields : {}
+  if (!areUserMetadataChanges(metadata)) return 'the metadata is not a map of strings'
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
     firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(quotas, (name, value) => quotaProblem(name, value, rules.countsUsage ? QUOTAS : FIRST_QUOTAS))
-  return problem ?? { password, scram, tokens: digests, accessKeys, rights, denied, quotas }
+  return problem ?? { password, scram, tokens: digests, accessKeys, rights, denied, quotas, metadata }
 }
 
 function firstProblem(fields: Fields, problemOf: (name: string, value: Value) => string | undefined) {

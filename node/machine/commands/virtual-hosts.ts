@@ -2,19 +2,34 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
+import { virtualHostMetadataProblem } from '../../../wire/model/metadata.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
-import type { Fields } from '../entry/msgpack-reader.ts'
+import { type Fields, isFields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { updateVirtualHost } from './policies.ts'
 import { type CommandResult, invalid, limitExceeded, precondition } from './result.ts'
 
+/** Adds the virtual host unless it exists, and sets the given fields of its metadata. */
 export function addVirtualHost(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { state } = context
   const { virtualHost: name, adopt = false } = fields
   if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
   if (typeof adopt !== 'boolean') return invalid('adopt is not a boolean')
+  const { metadata } = state.rules.hasMetadata ? fields : {}
+  if (metadata === undefined) return addIfMissing(context, name, adopt)
+  const { virtualHostMetadata } = state.exchanges
+  const merged = isFields(metadata) ? { ...virtualHostMetadata.get(name), ...metadata } : undefined
+  const problem = virtualHostMetadataProblem(merged)
+  if (problem !== undefined) return invalid(problem)
+  const rejection = name === ROOT_HOST ? undefined : addIfMissing(context, name, adopt)
+  if (rejection === undefined) virtualHostMetadata.set(name, merged!)
+  return rejection
+}
+
+function addIfMissing(context: ApplyContext, name: string, adopt: boolean): CommandResult {
+  const { state } = context
   const problem = virtualHostProblem(name)
   if (problem !== undefined) return invalid(problem)
   const prefix = prefixOf(name)
@@ -80,6 +95,7 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   }
   const bindings = exchanges.bindings
   exchanges.removeVirtualHost(prefix)
+  exchanges.virtualHostMetadata.delete(name)
   state.walked += bindings - exchanges.bindings
   state.routes.clear()
   for (const { stored } of policies) state.policies.delete(stored)

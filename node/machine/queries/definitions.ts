@@ -40,16 +40,20 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const rest = names.length > most ? { after: names[most - 1]! } : state.schedules.size > 0 && { after: SCHEDULES_MARK }
   if (after !== '') return { queues, ...rest }
   const settings = [...state.overrides].map((each) => ({ queues: each.pattern, settings: each.settings }))
-  const users = [...state.users].map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => ({
-    user: name,
-    password,
-    ...(scram !== '' && { scram }),
-    tokens: Object.fromEntries(tokens),
-    ...(accessKeys.size > 0 && { accessKeys: Object.fromEntries([...accessKeys].map((id) => [id, true as const])) }),
-    rights,
-    ...(Object.keys(denied).length > 0 && { denied }),
-    ...(Object.keys(quotas).length > 0 && { quotas }),
-  }))
+  const users = [...state.users].map(
+    ({ name, password, scram, tokens, accessKeys, rights, denied, quotas, metadata }) => ({
+      user: name,
+      password,
+      ...(scram !== '' && { scram }),
+      tokens: Object.fromEntries(tokens),
+      ...(accessKeys.size > 0 && { accessKeys: Object.fromEntries([...accessKeys].map((id) => [id, true as const])) }),
+      rights,
+      ...(Object.keys(denied).length > 0 && { denied }),
+      ...(Object.keys(metadata).length > 0 && { metadata }),
+      ...(Object.keys(quotas).length > 0 && { quotas }),
+    }),
+  )
+  const { virtualHostMetadata } = state.exchanges
   const hosts = state.exchanges.virtualHosts.size > 0 && { virtualHosts: virtualHostNames(state) }
   const streams = state.streams.size > 0 && { streams: definedStreams(state) }
   const policies = state.policies.count > 0 && { policies: listedPolicies(state) }
@@ -58,6 +62,9 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     queues,
     ...streams,
     ...hosts,
+    ...(virtualHostMetadata.size > 0 && {
+      virtualHostMetadata: [...virtualHostMetadata].map(([name, each]) => ({ name, ...each })),
+    }),
     ...policies,
     ...limits,
     exchanges: definedExchanges(state),

@@ -14,14 +14,20 @@ export function virtualHostNames({ exchanges }: State): string[] {
 }
 
 export function virtualHostRows(state: State): VirtualHostRow[] {
-  const { virtualHosts } = state.exchanges
+  const { virtualHosts, virtualHostMetadata } = state.exchanges
   const [queues, exchanges] = [new Tally(), new Tally()]
   for (const name of [...state.queues.keys(), ...state.streams.keys()])
     queues.add(prefixIn(name, virtualHosts) ?? '', 1)
   for (const { name } of state.exchanges.declared) exchanges.add(prefixIn(name, virtualHosts) ?? '', 1)
   return virtualHostNames(state).map((name) => {
     const prefix = prefixOf(name)
-    return { name, prefix, queues: queues.of(prefix), exchanges: exchanges.of(prefix) }
+    return {
+      name,
+      prefix,
+      queues: queues.of(prefix),
+      exchanges: exchanges.of(prefix),
+      ...virtualHostMetadata.get(name),
+    }
   })
 }
 

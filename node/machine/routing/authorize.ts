@@ -70,7 +70,7 @@ export function denyOwnTopic(state: State, session: Session, stream: string): Re
 export function denyInRoot(
   state: State,
   session: Session,
-  permission: 'write' | 'publish',
+  permission: 'write' | 'publish' | 'delete',
   ignored?: string,
 ): Rejection | undefined {
   const { rights = {}, denied = {} } = state.users.get(session.user) ?? {}

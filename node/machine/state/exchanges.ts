@@ -12,6 +12,7 @@ import {
   type ExchangeSettings,
   SUBSCRIPTION_KEY_CHARS,
 } from '../../../wire/model/exchange.ts'
+import type { VirtualHostMetadata } from '../../../wire/model/metadata.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
@@ -208,6 +209,8 @@ export class Exchange<Q extends Named> {
 export class Exchanges<Q extends Named> {
   /** The prefixes of the virtual hosts other than `/`, in the order in which they were added. */
   readonly virtualHosts = new Set<string>()
+  /** The metadata of the virtual hosts that have any, by name. That may include `/`. */
+  readonly virtualHostMetadata = new Map<string, VirtualHostMetadata>()
   /** The exchanges that are not built in, in no particular order. */
   readonly declared = new Set<Exchange<Q>>()
   /** For each header name, the number of consistent-hash exchanges that route by that header. */

@@ -586,7 +586,9 @@ export class Redrive {
   /** The timer that fires when the next messages may be moved. */
   readonly next: Timer<Due>
 
-  constructor(fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'isCancelled' | 'next'>) {
+  constructor(
+    fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'isCancelled' | 'next'>,
+  ) {
     this.id = fields.id
     this.queue = fields.queue
     this.isMove = fields.isMove

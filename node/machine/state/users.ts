@@ -4,6 +4,7 @@
  * logged in with a token of the configuration.
  */
 
+import { type UserMetadata, userMetadataChars } from '../../../wire/model/metadata.ts'
 import {
   type DeniedPatterns,
   isAllowed,
@@ -44,6 +45,8 @@ export class StoredUser {
   /** The ids of the user's access keys for SQS. Only the class `Users` writes them, since it indexes them. */
   readonly accessKeys = new Set<string>()
   quotas: UserQuotas = {}
+  /** Only the class `Users` writes the metadata, since it keeps the total size. */
+  metadata: UserMetadata = {}
   #rights: UserRights = {}
   #denied: DeniedPatterns = {}
   /** Whether the user may publish, by topic. This is a cache, and not part of the state. */
@@ -96,6 +99,7 @@ export class Users {
   readonly #byToken = new Map<string, StoredUser>()
   readonly #byAccessKey = new Map<string, StoredUser>()
   #patterns = 0
+  #metadataChars = 0
   /**
    * The number of queues and streams that each user has created, for the quota. The count outlasts the deletion of the
    * user, as does the count of sessions in `connections`.
@@ -123,6 +127,11 @@ export class Users {
     return this.#patterns
   }
 
+  /** The size of the metadata of all users. */
+  get metadataChars(): number {
+    return this.#metadataChars
+  }
+
   /** Iterates over the users in the order of their creation. */
   [Symbol.iterator](): IterableIterator<StoredUser> {
     return this.#byName.values()
@@ -144,6 +153,7 @@ export class Users {
 
   delete(user: StoredUser): void {
     this.setPermissions(user, {}, {})
+    this.setMetadata(user, {})
     for (const name of [...user.tokens.keys()]) this.setToken(user, name, undefined)
     for (const id of user.accessKeys) this.removeAccessKey(user, id)
     this.#byName.delete(user.name)
@@ -153,6 +163,11 @@ export class Users {
     this.#patterns -= user.patterns
     user.setPermissions(rights, denied)
     this.#patterns += user.patterns
+  }
+
+  setMetadata(user: StoredUser, metadata: UserMetadata): void {
+    this.#metadataChars += userMetadataChars(metadata) - userMetadataChars(user.metadata)
+    user.metadata = metadata
   }
 
   /** Adds or replaces the token with this name. If `digest` is undefined, deletes it. */

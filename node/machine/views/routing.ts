@@ -20,6 +20,9 @@ export class RoutingView extends View {
   readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
   /** The virtual hosts other than `/`, in the order of their names. */
   readonly virtualHosts = this.query(virtualHostRows)
+  readonly metadataOf = this.query(({ exchanges }, virtualHost: string) =>
+    exchanges.virtualHostMetadata.get(virtualHost),
+  )
   readonly virtualHostContents = this.query(contentsOf)
   /** The settings of the exchange. It does not list the bindings, and so takes constant time. */
   readonly exchangeSettings = this.query(({ exchanges }, name: string) => {

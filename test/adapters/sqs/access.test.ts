@@ -160,3 +160,20 @@ it('A user who may not use a source queue neither moves its dead letters nor rem
   expect(errors).toEqual(['AccessDenied', 'InvalidParameterValue'])
   for (const queue of [own, foreign]) expect(await queue.attributes()).toMatchObject({ RedrivePolicy })
 })
+
+it('A move task that a user without configure cancels is listed as cancelled', async () => {
+  const owner = sqsAt(endpointOf(mesh()), (await addUser('jo', { queues: ['#'] })).credentials)
+  const dead = await newQueue(owner)
+  const target = await newQueue(owner, { RedrivePolicy: JSON.stringify({ deadLetterTargetArn: dead.arn }) })
+  // At one message per second, the task outlasts the test.
+  const Entries = Array.from({ length: 10 }, (_, i) => ({ Id: `${i}`, MessageBody: 'job' }))
+  await Promise.all(Entries.map(() => owner.sendMessageBatch({ QueueUrl: dead.QueueUrl, Entries })))
+  const user = sqsAt(endpointOf(mesh()), (await addUser('kim', { read: ['#'], write: ['#'] })).credentials)
+  const { TaskHandle } = await user.startMessageMoveTask({
+    SourceArn: dead.arn,
+    DestinationArn: target.arn,
+    MaxNumberOfMessagesPerSecond: 1,
+  })
+  await user.cancelMessageMoveTask({ TaskHandle })
+  expect((await user.listMessageMoveTasks({ SourceArn: dead.arn })).Results).toMatchObject([{ Status: 'CANCELLED' }])
+})

@@ -253,3 +253,90 @@ describe('a caller', () => {
     expect(await get('whoami', APP)).toEqual({ name: 'app', tags: ['monitoring'] })
   })
 })
+
+describe('what a tool has set', () => {
+  const adminOfRoot = async () => (await mesh.client('n1', { user: 'root', password: 'root secret' })).admin
+  const LOGS = { configure: '^$', write: 'log.*', read: '^log-' }
+
+  it('comes back unchanged, until the permissions are changed in another way', async () => {
+    const tags = ['policymaker', 'management']
+    await api('PUT', 'users/put', { tags, permissions: { '/': LOGS } })
+    await api('POST', 'definitions', {
+      users: [{ name: 'imported', tags }],
+      permissions: [{ user: 'imported', vhost: '/', ...LOGS }],
+    })
+    await api('PUT', 'vhosts/unrelated')
+    const admin = await adminOfRoot()
+    for (const user of ['put', 'imported']) {
+      const shown = async () => ({ ...(await get(`users/${user}`)), ...(await get(`permissions/%2F/${user}`)) })
+      expect(await shown()).toMatchObject({ tags, ...LOGS })
+      await admin.setUser(user, { rights: { read: ['#'], policymaker: false } })
+      expect(await shown()).toMatchObject({ tags: ['management'], read: '.*' })
+    }
+  })
+
+  it('may allow nothing, and stays if a new expression is invalid', async () => {
+    const [path, nothing] = ['permissions/unrelated/app', { configure: '^$', write: '', read: '^$' }]
+    await api('PUT', 'vhosts/unrelated')
+    await api('PUT', path, nothing)
+    expect(await status('PUT', path, { ...ALL, read: '(' })).toBe(400)
+    expect(await get(path)).toMatchObject(nothing)
+    for (const method of ['DELETE', 'PUT']) await api(method, 'vhosts/unrelated')
+    expect(await status('GET', path)).toBe(404)
+  })
+
+  it('describes a virtual host, and gives new queues its default type', async () => {
+    await api('PUT', 'vhosts/typed', { description: 'Orders', tags: 'eu,prod' })
+    const channel = await channelIn('typed')
+    await channel.assertQueue('before')
+    await api('PUT', 'vhosts/typed', { default_queue_type: 'quorum' })
+    for (const queue of ['before', 'new', 'new']) await channel.assertQueue(queue)
+    await channel.assertQueue('private', { exclusive: true })
+    expect(await get('queues/typed?sort=name')).toMatchObject([
+      { type: 'classic' },
+      { type: 'quorum' },
+      { type: 'classic' },
+    ])
+    const metadata = { description: 'Orders', tags: ['eu', 'prod'], default_queue_type: 'quorum' }
+    expect(await get('vhosts/typed')).toMatchObject(metadata)
+    expect((await get('definitions')).vhosts).toContainEqual({ name: 'typed', metadata })
+    expect(await status('PUT', 'vhosts/typed', { default_queue_type: 'other' })).toBe(400)
+  })
+
+  it('lets a policymaker set and list the policies of its own virtual host', async () => {
+    const [auth, policy] = ['maker:maker secret', { pattern: '', definition: { 'dead-letter-exchange': 'x' } }]
+    for (const vhost of ['made', 'foreign']) await api('PUT', `vhosts/${vhost}`)
+    await api('PUT', 'policies/foreign/p', policy)
+    const permissions = { made: { configure: '.', write: '.', read: '.' } }
+    await api('PUT', 'users/maker', { password: 'maker secret', tags: 'policymaker', permissions })
+    expect(await status('PUT', 'policies/made/p', policy, auth)).toBe(201)
+    expect(await status('DELETE', 'policies/foreign/p', undefined, auth)).toBe(401)
+    expect(await get('policies', auth)).toMatchObject([{ vhost: 'made' }])
+  })
+
+  it('closes the common dead-letter queue to a user who loses a virtual host', async () => {
+    const admin = await adminOfRoot()
+    await api('PUT', 'vhosts/lost')
+    await admin.setUser('former', { rights: { queues: ['#'] } })
+    await api('DELETE', 'permissions/lost/former')
+    const user = (await admin.users()).find((each) => each.user === 'former')
+    expect(['jobs', 'lost.jobs', 'meshmq.dead-letters'].filter((name) => isAllowed(user, 'read', name))).toEqual([
+      'jobs',
+    ])
+  })
+
+  it('can be uploaded as a form by an administrator without permissions, who gains none from a failure', async () => {
+    await api('PUT', 'users/bare', { password: 'bare secret', tags: 'administrator' })
+    const upload = async (vhost: string) => {
+      const file = JSON.stringify({ vhosts: [{ name: 'uploaded' }], queues: [{ name: 'new', vhost }] })
+      const body = `--B\r\nContent-Disposition: form-data; name="file"; filename="d.json"\r\n\r\n${file}\r\n--B--\r\n`
+      const headers = { 'content-type': 'multipart/form-data; boundary=B' }
+      return (await callApi(mesh.url('n1'), 'definitions', { method: 'POST', auth: 'bare:bare secret', body, headers }))
+        .status
+    }
+    expect([await upload('/'), await get('users/bare/permissions')]).toEqual([401, []])
+    expect([await upload('uploaded'), await upload('uploaded'), await status('GET', 'queues/uploaded/new')]).toEqual([
+      204, 204, 200,
+    ])
+  })
+})

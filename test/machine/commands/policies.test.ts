@@ -175,6 +175,17 @@ describe('the permission for a policy', () => {
     ])
   })
 
+  it('is also policymaker, with configure for the whole virtual host', () => {
+    const codesWith = (rights: object) => {
+      const { attempt } = withUser(rights)
+      return [{}, { virtualHost: '/' }, { operator: true }].map((fields) => attempt({ expires: 9 }, fields))
+    }
+    expect(codesWith({ policymaker: true, configure: ['#'] })).toEqual(['ok', 'ok', 'Forbidden'])
+    expect(codesWith({ policymaker: true, configure: shop })).toEqual(['ok', 'Forbidden', 'Forbidden'])
+    expect(codesWith({ policymaker: true, configure: ['shop.mine'], queues: shop })).not.toContain('ok')
+    expect(codesWith({ configure: ['#'] })).not.toContain('ok')
+  })
+
   it.each(['dead-letter-exchange', 'dead-letter-routing-key', 'alternate-exchange'])(
     'with %s includes reading and publishing in the whole virtual host',
     (key) => {

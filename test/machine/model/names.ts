@@ -32,6 +32,7 @@ export function isLoginName(name: string): boolean {
 /** Whether the right exists and can have this value. */
 export function isRight(right: string, value: unknown, machineVersion: number): boolean {
   if (['observe', 'manage', 'admin'].includes(right)) return typeof value === 'boolean'
+  if (right === 'policymaker') return machineVersion >= 6 && typeof value === 'boolean'
   const isFine = machineVersion >= 6 && ['read', 'write', 'configure'].includes(right)
   if (!(isFine || ['publish', 'subscribe', 'respond', 'queues'].includes(right)) || !Array.isArray(value)) return false
   return value.every((each) => {

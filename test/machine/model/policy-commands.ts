@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { type ModelPolicy, policiesOfQueue, retentionWithPolicies } from './policies.ts'
 import { afterChangedSettings, type CommandResult } from './queues.ts'
-import { has } from './rights.ts'
+import { has, isPolicymakerOf } from './rights.ts'
 import { ANY_TEXT, type ModelSession, type ModelState } from './state.ts'
 import { retain } from './streams.ts'
 
@@ -15,7 +15,8 @@ const rejected = (code: CommandResult['code']): CommandResult => ({ code, messag
 export function applyPolicyCommand(model: ModelState, session: ModelSession, command: PolicyCommand) {
   const { policy, virtualHost = '/', operator = false } = command
   if (model.machineVersion < 6) return { code: 'Validation', message: 'no such command' } as const
-  if (!has(model, session, operator ? 'admin' : 'manage')) return rejected('Forbidden')
+  const isPolicymaker = !operator && isPolicymakerOf(model, session, virtualHost)
+  if (!isPolicymaker && !has(model, session, operator ? 'admin' : 'manage')) return rejected('Forbidden')
   const keys = command.type === 'setPolicy' ? Object.keys(command.definition) : []
   const forwards = keys.some((key) => /exchange|routing-key/.test(key))
   if (keys.includes('unknown') || (operator && forwards)) return rejected('Validation')

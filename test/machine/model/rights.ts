@@ -74,7 +74,7 @@ export function has(
   subject = '',
   kind?: ObjectKind,
 ): boolean {
-  if (right === 'observe' || right === 'manage' || right === 'admin') {
+  if (right === 'observe' || right === 'manage' || right === 'admin' || right === 'policymaker') {
     return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[right] === true
   }
   const lists: PatternRight[] = ['read', 'write', 'configure'].includes(right) ? [right, 'queues'] : [right]
@@ -92,6 +92,20 @@ export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: O
 
 export function mayDelete(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
   return has(model, who, 'manage') || isGranted(model, who, [['configure'], ['configure', 'queues']], name, kind)
+}
+
+/** Whether the user has `policymaker`, and may delete every queue of the virtual host but the default dead-letter queue. */
+export function isPolicymakerOf(model: ModelState, who: Who, virtualHost: string): boolean {
+  const user = model.users.find(({ name }) => name === who.user)
+  const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
+  const denied = patternsOf(user?.denied, ['configure', 'queues'], ['stream']).filter(
+    (each) => each !== 'meshmq.dead-letters',
+  )
+  return (
+    has(model, who, 'policymaker') &&
+    isCovered(patternsOf(user?.rights, ['configure'], []), names) &&
+    !isDenied(denied, names)
+  )
 }
 
 export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {

@@ -306,6 +306,7 @@ export interface ModelUser {
   readonly name: string
   readonly password: string
   readonly scram: string
+  readonly metadata: Readonly<Record<string, string>>
   /** Digests by names. */
   readonly tokens: Readonly<Record<string, string>>
   /** Ids, in the order in which they were added. */
@@ -477,6 +478,7 @@ export class ModelState {
   schedules: ModelSchedule[] = []
   consumerGroups: ModelConsumerGroup[] = []
   virtualHosts: string[] = []
+  readonly virtualHostMetadata = new Map<string, object>()
   readonly limits: Record<string, number | undefined> = {}
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),

@@ -73,7 +73,8 @@ function mayRedirect(model: ModelState, session: ModelSession, { queues, setting
 
 function isOwnPassword(model: ModelState, session: ModelSession, command: CommandOf<'setUser'>): boolean {
   const { user, password, tokens, accessKeys, rights, denied, quotas } = command
-  const isAlone = Object.keys({ ...tokens, ...accessKeys, ...rights, ...denied, ...quotas }).length === 0
+  const metadata = model.machineVersion < 6 ? {} : command.metadata
+  const isAlone = Object.keys({ ...tokens, ...accessKeys, ...rights, ...denied, ...quotas, ...metadata }).length === 0
   const isOwn = user === session.user && model.users.some(({ name }) => name === user)
   return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
 }
@@ -307,7 +308,7 @@ export function setUser(
     password === null ||
     HASHES.includes(password) ||
     (password === WRAPPED_HASH && model.machineVersion >= 5)
-  const { scram, ifPermissions } = model.machineVersion < 6 ? {} : newer
+  const { scram, ifPermissions, metadata } = model.machineVersion < 6 ? {} : newer
   if (scram && (scram !== VERIFIERS || !password)) return rejected('Validation')
   const lists = [...Object.entries(rights), ...Object.entries(denied)]
   const areRights = lists.every(([right, value]) => isRight(right, value, model.machineVersion))
@@ -327,6 +328,7 @@ export function setUser(
     name,
     password: '',
     scram: '',
+    metadata: {},
     tokens: {},
     accessKeys: [],
     rights: {},
@@ -337,6 +339,7 @@ export function setUser(
     name,
     password: password === undefined ? former.password : (password ?? ''),
     scram: scram ?? (password === undefined && scram === undefined ? former.scram : ''),
+    metadata: withoutGaps({ ...former.metadata, ...metadata }),
     tokens: withoutGaps({ ...former.tokens, ...tokens }),
     accessKeys: [...new Set([...former.accessKeys, ...Object.keys(accessKeys)])].filter(
       (id) => accessKeys[id] !== null,

@@ -16,6 +16,15 @@ const builtIn: readonly [string, ExchangeKind][] = [
 
 export function applyHostCommand(model: ModelState, command: HostCommand): CommandResult {
   const { virtualHost: host } = command
+  const metadata = command.type === 'addVirtualHost' && model.machineVersion >= 6 ? command.metadata : undefined
+  if ((metadata?.description?.length ?? 0) > 1024) return { code: 'Validation', message: ANY_TEXT }
+  const result = metadata && host === '/' ? undefined : addOrRemove(model, command)
+  if (metadata && !result) model.virtualHostMetadata.set(host, { ...model.virtualHostMetadata.get(host), ...metadata })
+  return result
+}
+
+function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
+  const { virtualHost: host } = command
   if (['', '/', 'amq', 'meshmq', 'sub'].includes(host)) return { code: 'Validation', message: ANY_TEXT }
   const isInside = (name: string | undefined) => name?.startsWith(`${host}.`) === true
   const exchanges = model.exchanges.filter(({ name }) => isInside(name) && !isBuiltIn(model, name))
@@ -35,6 +44,7 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
     const others = model.policies.filter(({ virtualHost }) => virtualHost !== host)
     if (command.keep && others.length < model.policies.length) return { code: 'Precondition', message: ANY_TEXT }
     model.policies = others
+    model.virtualHostMetadata.delete(host)
     for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
     model.virtualHosts = model.virtualHosts.filter((each) => each !== host)
     return undefined

@@ -3,6 +3,7 @@ import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/contr
 import { headersText } from '../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { type ExchangeSettings, exchangeKinds } from '../../../wire/model/exchange.ts'
+import type { VirtualHostMetadata } from '../../../wire/model/metadata.ts'
 import { type Chooser, type Draw, type Fields, queueOf, type Rows } from './draws.ts'
 import { settingValues } from './settings.ts'
 
@@ -34,7 +35,17 @@ const PROTOCOLS = settingValues.protocol
 export const exchangeRows: Rows<
   Extract<ControlCommand, { readonly exchange: string } | { readonly virtualHost: string }>
 > = {
-  addVirtualHost: ({ random }) => ({ virtualHost: random.pick(HOSTS), adopt: random.maybe(0.7, true, true, false) }),
+  addVirtualHost: ({ random }) => ({
+    virtualHost: random.pick(HOSTS),
+    adopt: random.maybe(0.7, true, true, false),
+    metadata: random.maybe<VirtualHostMetadata>(
+      0.5,
+      { description: 'd', tags: ['t'] },
+      { defaultQueueType: 'quorum' },
+      { tags: [] },
+      { description: 'd'.repeat(1025) },
+    ),
+  }),
   removeVirtualHost: ({ random }) => ({ virtualHost: random.pick(HOSTS), keep: random.maybe(0.5, true, true, false) }),
   declareExchange: ({ random }) => ({
     ...drawKind(random),

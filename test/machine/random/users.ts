@@ -28,6 +28,7 @@ const rightValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][
   observe: [true, false],
   manage: [true, false],
   admin: [true, false],
+  policymaker: [true, false],
 }
 
 /** Names and prefixes of one word, since the model knows no other denied patterns. */
@@ -58,7 +59,11 @@ export function dividedUser(random: Chooser): ControlCommand {
     right,
     random.oneOf(['#'], ...rightValues[right].slice(0, 4)),
   ])
-  return { type: 'setUser', user: 'bob', rights: { queues: [], subscribe: ['#'], ...Object.fromEntries(lists) } }
+  return {
+    type: 'setUser',
+    user: 'bob',
+    rights: { queues: [], subscribe: ['#'], policymaker: true, ...Object.fromEntries(lists) },
+  }
 }
 
 export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' | 'removeUser' }>> = {
@@ -71,6 +76,7 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
       password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, WRAPPED_HASH, null, 'no hash'),
       scram: random.maybe(0.3, VERIFIERS, VERIFIERS, null, 'no verifiers'),
       ifPermissions: random.maybe(0.1, permissionsText({ rights: ALL }), '[]'),
+      metadata: random.maybe(0.3 * share, { [random.oneOf('tags', 'other')]: random.oneOf('a', 'b', null) }),
       tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
       accessKeys: random.maybe(0.4 * share, drawAccessKeys(random)),
       rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
@@ -94,7 +100,7 @@ function drawAccessKeys(random: Chooser): AccessKeyChanges {
 function drawRights(random: Chooser): UserRights {
   const rights = Object.entries(rightValues).map(([right, values]) => [
     right,
-    random.maybe<unknown>(isFinePermission(right) ? 0.12 : 0.3, ...values),
+    random.maybe<unknown>(isFinePermission(right) || right === 'policymaker' ? 0.12 : 0.3, ...values),
   ])
   return withoutUndefined(Object.fromEntries(rights))
 }

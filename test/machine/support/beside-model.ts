@@ -385,19 +385,24 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
 }
 
 function compareUsers(machine: Machine, model: Model): void {
-  const users = machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas }) => {
-    return {
-      name,
-      password,
-      scram,
-      tokens: Object.fromEntries(tokens),
-      accessKeys: [...accessKeys],
-      rights,
-      denied,
-      quotas,
-    }
-  })
+  const users = machine.users
+    .all()
+    .map(({ name, password, scram, metadata, tokens, accessKeys, rights, denied, quotas }) => {
+      return {
+        name,
+        password,
+        scram,
+        metadata,
+        tokens: Object.fromEntries(tokens),
+        accessKeys: [...accessKeys],
+        rights,
+        denied,
+        quotas,
+      }
+    })
   expectEqual(users, model.users)
+  for (const host of ['/', ...model.virtualHosts])
+    expectEqual(machine.routing.metadataOf(host), model.virtualHostMetadata.get(host))
   for (const { name } of users) expectEqual(machine.users.usage(name), usageOf(model, name))
   expectFields(Object.fromEntries(machine.limits().map(({ name, used }) => [name, used])), limitUsageOf(model))
 }

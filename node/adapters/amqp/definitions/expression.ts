@@ -158,6 +158,8 @@ function repeated(atoms: string[], [quantifier]: string): string[] {
 function patternOf(alternative: string): { readonly pattern: string; readonly isExact: boolean } | undefined {
   const head = alternative[0] === START ? alternative.slice(1) : ANY_TEXT + alternative
   const text = head.at(-1) === END ? head.slice(0, -1) : head + ANY_TEXT
+  // No name is empty, so an expression that asks for any one character matches all names.
+  if ([ANY_TEXT + ANY_CHAR + ANY_TEXT, ANY_CHAR + ANY_TEXT].includes(text)) return { pattern: '#', isExact: true }
   if ([START, END, OTHER].some((marker) => text.includes(marker))) return undefined
   const words = text.replaceAll(ANY_CHAR, '.').split('.')
   const parts = words.map((word) => word.split(wildcards).filter(Boolean))

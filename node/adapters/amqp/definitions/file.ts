@@ -3,6 +3,8 @@ import * as z from 'zod'
 // With `z.core`, the bundle would contain all of zod's locales, and every node would load them.
 import { toDotPath } from 'zod/v4/core'
 import { MeshError } from '../../../../wire/errors.ts'
+import type { VirtualHostMetadata } from '../../../../wire/model/metadata.ts'
+import type { QueueType } from '../../../../wire/model/policies/policy.ts'
 import { ROOT_HOST } from '../../../../wire/model/virtual-host.ts'
 import type { Table } from '../codec/types.ts'
 
@@ -17,7 +19,16 @@ const name = z.string().min(1)
 const vhost = z.string().default('')
 
 const queueType = z.string().nullish()
-const metadata = z.object({ default_queue_type: queueType }).nullish().catch(undefined)
+const tags = z.preprocess(
+  (value) => (typeof value === 'string' ? (value.match(/[^,\s]+/g) ?? []) : value),
+  z.array(z.string()),
+)
+export const metadataSchema = z.object({
+  description: z.string().nullish(),
+  tags: tags.nullish(),
+  default_queue_type: queueType,
+})
+const metadata = metadataSchema.nullish().catch(undefined)
 const policyFields = {
   pattern: z.string(),
   definition: table,
@@ -28,17 +39,14 @@ export const policySchema = z.object({ name, vhost, ...policyFields })
 const parameter = z.object({ name, vhost, component: z.string(), value: z.unknown() })
 
 const schema = z.object({
-  vhosts: list(z.object({ name, default_queue_type: queueType, metadata })),
+  vhosts: list(z.object({ name, ...metadataSchema.shape, metadata })),
   users: list(
     z.object({
       name,
       password: z.string().nullish(),
       password_hash: z.string().nullish(),
       hashing_algorithm: z.string().nullish(),
-      tags: z.preprocess(
-        (tags) => (typeof tags === 'string' ? (tags.match(/[^,\s]+/g) ?? []) : tags),
-        list(z.string()),
-      ),
+      tags: tags.default([]),
       limits: table,
     }),
   ),
@@ -80,6 +88,9 @@ const schema = z.object({
 /** The schemas of single items, which the management API gets as the bodies of requests. */
 export const userSchema = schema.shape.users.unwrap().element
 export const permissionSchema = schema.shape.permissions.unwrap().element
+export const userPermissionsSchema = z.object({
+  permissions: z.record(z.string(), permissionSchema.omit({ user: true, vhost: true })).nullish(),
+})
 export const exchangeSchema = schema.shape.exchanges.unwrap().element
 export const queueSchema = schema.shape.queues.unwrap().element
 export const bindingSchema = schema.shape.bindings.unwrap().element
@@ -107,7 +118,7 @@ export type FileHost = Pick<Parsed, (typeof HOST_SECTIONS)[number]> & {
   readonly name: string
   /** False if the file's `vhosts` do not list the virtual host, and only its items name it. */
   readonly isListed: boolean
-  readonly defaultQueueType: string | undefined
+  readonly metadata: VirtualHostMetadata
   readonly operatorPolicies: FilePolicy[]
 }
 
@@ -140,9 +151,9 @@ export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?:
   const file = parse(schema, json, [])
   const hosts = new Map<string, FileHost>()
   const addHost = (name: string, isListed: boolean, from: Pick<Parsed, 'metadata' | 'default_queue_type'> = {}) => {
-    const defaultQueueType = from.default_queue_type ?? from.metadata?.default_queue_type ?? undefined
+    const metadata = { ...metadataOf(from.metadata ?? {}), ...metadataOf(from) }
     const sections = Object.fromEntries(HOST_SECTIONS.map((section) => [section, []]))
-    hosts.set(name, { ...sections, name, isListed, defaultQueueType, operatorPolicies: [] } as unknown as FileHost)
+    hosts.set(name, { ...sections, name, isListed, metadata, operatorPolicies: [] } as unknown as FileHost)
     return hosts.get(name)!
   }
   for (const host of file.vhosts) addHost(host.name, true, host)
@@ -173,6 +184,20 @@ export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?:
     users: file.users,
     globalParameters: file.global_parameters,
     unknownSections: Object.keys(json).filter((section) => section !== 'limits' && isUnknown(section)),
+  }
+}
+
+/** Converts the metadata of a virtual host. Some versions of RabbitMQ export a missing queue type as 'undefined'. */
+export function metadataOf({
+  description,
+  tags,
+  default_queue_type: type,
+}: z.infer<typeof metadataSchema>): VirtualHostMetadata {
+  const hasType = Boolean(type) && type !== 'undefined'
+  return {
+    ...(description != null && { description }),
+    ...(tags && { tags }),
+    ...(hasType && { defaultQueueType: type as QueueType }),
   }
 }
 

@@ -57,7 +57,7 @@ export class Topology {
 
   /** Adds the items of the virtual host. A queue or exchange that exists keeps its settings, as in RabbitMQ. */
   add(host: Host): void {
-    const { exchanges, queues, bindings, defaultQueueType = 'classic' } = host.file
+    const { exchanges, queues, bindings } = host.file
     for (const name of Object.keys(builtInExchanges)) {
       this.exchanges.set(host.namespace.fullName(name), { kind: builtInExchanges[name]! })
     }
@@ -66,10 +66,6 @@ export class Topology {
     for (const each of bindings) {
       const name = `${each.source} -> ${each.destination}${each.routing_key && ` (${each.routing_key})`}`
       reporting(host, 'binding', name, () => this.#addBinding(host, each))
-    }
-    if (defaultQueueType !== 'classic' && defaultQueueType !== 'undefined') {
-      const reason = `its default queue type '${defaultQueueType}' applies to the imported queues, but not to later ones`
-      host.omit('virtual host', host.file.name, reason)
     }
   }
 
@@ -94,7 +90,7 @@ export class Topology {
   }
 
   #addQueue(host: Host, queue: FileQueue): string | undefined {
-    const { defaultQueueType } = host.file
+    const { defaultQueueType } = host.file.metadata
     const full = host.namespace.fullName(queue.name)
     const canBeDefault = queue.durable && !queue.auto_delete && ['quorum', 'stream'].includes(defaultQueueType ?? '')
     const given = [queue.arguments['x-queue-type'], queue.type?.replace(/^rabbit_(.*)_queue$/, '$1')]

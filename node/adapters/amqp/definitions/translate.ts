@@ -2,6 +2,7 @@
 
 import type { Definitions } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import { virtualHostMetadataProblem } from '../../../../wire/model/metadata.ts'
 import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
@@ -19,7 +20,7 @@ const CLUSTER_LABELS = ['cluster_name', 'cluster_tags', 'internal_cluster_id', '
 
 export interface Translation {
   readonly definitions: Required<Pick<Definitions, 'virtualHosts' | 'exchanges' | 'queues' | 'policies' | 'users'>> &
-    Pick<Definitions, 'streams'>
+    Pick<Definitions, 'streams' | 'virtualHostMetadata'>
   readonly omissions: readonly Omission[]
 }
 
@@ -39,7 +40,13 @@ export async function translate(
   const accepted = file.hosts.filter((host) => isAccepted(host, existing, omissions))
   const virtualHosts = accepted.map(({ name }) => name).filter((name) => name !== ROOT_HOST)
   const prefixes = new Set([...existing, ...virtualHosts].map(prefixOf))
-  const hosts = accepted.map((host) => new Host(host, prefixes, omissions, counter))
+  // The fields that the file leaves out keep their values, and a default queue type applies to the imported queues.
+  const known = new Map(current.virtualHostMetadata?.map(({ name, ...metadata }) => [name, metadata]))
+  const hosts = accepted.map(
+    (host) =>
+      new Host({ ...host, metadata: { ...known.get(host.name), ...host.metadata } }, prefixes, omissions, counter),
+  )
+  const virtualHostMetadata = hosts.flatMap(translateMetadata)
   const topology = new Topology(current)
   for (const host of hosts) topology.add(host)
   const policies = hosts.flatMap((host) => translatePolicies(host, topology))
@@ -66,9 +73,24 @@ export async function translate(
   }
   for (const name of file.unknownSections) omissions.push({ kind: 'section', name, reason: 'it is not known' })
   return {
-    definitions: { virtualHosts, exchanges, queues, ...(streams.length > 0 && { streams }), policies, users },
+    definitions: {
+      virtualHosts,
+      ...(virtualHostMetadata.length > 0 && { virtualHostMetadata }),
+      exchanges,
+      queues,
+      ...(streams.length > 0 && { streams }),
+      policies,
+      users,
+    },
     omissions,
   }
+}
+
+function translateMetadata(host: Host): NonNullable<Definitions['virtualHostMetadata']> {
+  const { name, metadata } = host.file
+  const problem = virtualHostMetadataProblem(metadata)
+  if (problem !== undefined) host.omit('virtual host', name, `its metadata is left out: ${problem}`)
+  return problem === undefined && Object.keys(metadata).length > 0 ? [{ name, ...metadata }] : []
 }
 
 function isAccepted({ name, isListed }: FileHost, existing: readonly string[], omissions: Omission[]): boolean {

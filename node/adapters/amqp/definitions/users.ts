@@ -6,6 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
+import { changedUserMetadata } from '../../../../wire/model/metadata.ts'
 import {
   covers,
   finePermissions,
@@ -15,18 +16,18 @@ import {
   WRAPPED_PASSWORD_HASH,
 } from '../../../../wire/model/permissions.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
+import { KNOWN_TAGS, rightsOfTags } from '../../../../wire/model/user-tags.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'
 import { DEAD_LETTERS, type Host, type Omission } from './host.ts'
 import { type PatternPermissions, translatePermissions } from './permissions.ts'
+import { expressionsMetadata } from './user-expressions.ts'
 
 type User = NonNullable<Definitions['users']>[number]
 
 const DIGEST_BYTES = { sha256: 32, sha512: 64 } as const
 const PERMISSIONS = [...finePermissions, 'publish', 'subscribe'] as const
-/** The supported user tags. `management` needs no permission, since every user may log in to the dashboard. */
-const KNOWN_TAGS = ['administrator', 'monitoring', 'management']
 
 export interface UserContext {
   readonly hosts: readonly Host[]
@@ -62,7 +63,7 @@ export async function translateUsers(users: readonly FileUser[], context: UserCo
     await setImmediate()
     const permissions = translatePermissions(name, hosts, prefixes)
     if (known === undefined) {
-      translated.push(newUser(user!, permissions, omit))
+      translated.push(newUser(user!, permissions, hosts, omit))
       continue
     }
     if (user !== undefined)
@@ -82,9 +83,14 @@ function userProblem(name: string, user: FileUser | undefined, keepsOpen: boolea
   return loginNameProblem('user', name)
 }
 
-async function newUser(user: FileUser, permissions: PatternPermissions, omit: (reason: string) => void): Promise<User> {
-  const isAdmin = user.tags.includes('administrator')
-  const manage = isAdmin && permissions.isUnrestricted
+async function newUser(
+  user: FileUser,
+  permissions: PatternPermissions,
+  hosts: readonly Host[],
+  omit: (reason: string) => void,
+): Promise<User> {
+  const tagged = rightsOfTags(user.tags)
+  const manage = tagged.admin && permissions.isUnrestricted
   for (const tag of user.tags) if (!KNOWN_TAGS.includes(tag)) omit(`the tag '${tag}' has no equivalent`)
   let quotas: User['quotas']
   for (const [limit, value] of Object.entries(user.limits)) {
@@ -95,13 +101,20 @@ async function newUser(user: FileUser, permissions: PatternPermissions, omit: (r
   }
   const digest = digestOf(user)
   if (typeof digest === 'string') omit(`${digest}. Set one with 'meshmq user passwd'`)
-  const plain = { admin: isAdmin, manage, observe: user.tags.includes('monitoring') }
+  const changes = { tags: user.tags.join() }
+  for (const { file, namespace } of hosts) {
+    const given = file.permissions.findLast((each) => each.user === user.name)
+    // With topic permissions, the file's expressions alone would show more than the user may do.
+    if (file.topic_permissions.some((each) => each.user === user.name)) continue
+    if (given !== undefined) Object.assign(changes, expressionsMetadata(permissions, namespace, given))
+  }
   return {
     user: user.name,
     ...(typeof digest !== 'string' && { password: await wrapDigest(user.name, digest) }),
-    rights: withoutEmpty({ ...permissions.rights, ...plain }),
+    rights: withoutEmpty({ ...permissions.rights, ...tagged, manage }),
     denied: withoutEmpty(permissions.denied),
     ...(quotas && { quotas }),
+    metadata: changedUserMetadata({}, changes),
   }
 }
 

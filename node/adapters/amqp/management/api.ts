@@ -45,7 +45,7 @@ const routes: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
   'operator-policies/*': { GET: operatorPolicies.list },
   'operator-policies/*/*': { GET: operatorPolicies.show, PUT: operatorPolicies.put, DELETE: operatorPolicies.delete },
   users: { GET: users.listUsers },
-  'users/*': { GET: users.showUser, PUT: users.putUser, DELETE: users.deleteUser },
+  'users/*': { GET: users.showUser, PUT: permissions.putUserWithPermissions, DELETE: users.deleteUser },
   'users/*/permissions': { GET: permissions.listPermissionsOf },
   permissions: { GET: permissions.listPermissions },
   'permissions/*/*': {

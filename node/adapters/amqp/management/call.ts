@@ -32,6 +32,12 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
+/** What a `PUT` has found, and what it has left out. */
+export interface PutResult {
+  readonly hasExisted: boolean
+  readonly omissions: Omission[]
+}
+
 export const NO_CONTENT: Reply = { status: 204 }
 
 /** The response to a `PUT`, which tells whether the object is new, and lists the parts that were left out. */

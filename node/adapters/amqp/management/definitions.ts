@@ -2,15 +2,16 @@
 
 import type { Definitions } from '../../../../client/index.ts'
 import { builtInExchanges, type ExchangeSettings, type ExchangeSource } from '../../../../wire/model/exchange.ts'
+import { finePermissions } from '../../../../wire/model/permissions.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { allOf, type Namespace, prefixOf } from '../../../../wire/model/virtual-host.ts'
 import { type Omission, readRabbitFile, translate } from '../definitions/translate.ts'
 import { RABBITMQ_VERSION } from '../server-properties.ts'
 import { type Binding, rowsOf, topicBindings } from './bindings.ts'
 import { allHosts, type Call, hostNamed, hostOf, one, type Reply, stored } from './call.ts'
 import { exchangeRow } from './exchanges.ts'
 import { withAdditions } from './permission-mapping.ts'
-import { change, permissionRows } from './permissions.ts'
+import { change, grantEverything, permissionRows } from './permissions.ts'
 import { policyRow } from './policies.ts'
 import { userRow } from './users.ts'
 
@@ -20,19 +21,30 @@ export async function exportDefinitions(call: Call, vhost?: string): Promise<Rep
   const all = await call.client.admin.exportDefinitions()
   const sections = sectionsOf(call, all, only)
   const versions = { rabbit_version: RABBITMQ_VERSION, rabbitmq_version: RABBITMQ_VERSION, product_name: 'meshmq' }
+  const metadata = new Map(
+    all.virtualHostMetadata?.map(({ name, defaultQueueType, ...others }) => [
+      name,
+      { ...others, default_queue_type: defaultQueueType },
+    ]),
+  )
   if (only !== undefined) {
     // The export of one virtual host can be imported into any other, so its items do not name it.
     const anywhere = Object.entries(sections).map(([name, rows]) => [
       name,
       rows.map((row) => ({ ...row, vhost: undefined })),
     ])
-    return one({ ...versions, original_vhost_name: vhost, ...Object.fromEntries(anywhere) })
+    return one({
+      ...versions,
+      original_vhost_name: vhost,
+      metadata: metadata.get(only.name),
+      ...Object.fromEntries(anywhere),
+    })
   }
   const { users = [] } = all
   return one({
     ...versions,
     users: users.map((user) => userRow({ ...user, hasPassword: Boolean(user.password) })),
-    vhosts: allHosts(call).map(({ name }) => ({ name })),
+    vhosts: allHosts(call).map(({ name }) => ({ name, metadata: metadata.get(name) })),
     permissions: [...permissionRows(users, allHosts(call))],
     topic_permissions: [],
     global_parameters: [{ name: 'cluster_name', value: call.services.config.clusterName }],
@@ -54,19 +66,48 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
     translate({ ...file, users }, current, call.services.access.isOpen, { counter: { steps: 0 }, closesNewHosts: true })
   const current = await admin.exportDefinitions()
   const { definitions: translated, omissions } = await translateFor(current)
-  await admin.importDefinitions(translated, { dryRun: true })
+  const added = translated.virtualHosts.filter((name) => !current.virtualHosts?.includes(name))
+  await dryRun(call, translated, added)
   // Existing users who are not admins are updated first. If the import is interrupted, their previous permissions then
   // do not give them access to a new virtual host.
   const others = current.users?.filter(({ rights }) => !rights?.admin)
   await addPatterns(call, others, translated.users)
   const known = new Set(current.users?.map(({ user }) => user))
   await admin.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
-  if (translated.virtualHosts.every((name) => current.virtualHosts?.includes(name))) return omissions
+  if (added.length === 0) return omissions
   // This updates the admins, and those users who have got wildcards from other requests in the meantime.
   const isImported = (name: string) => !known.has(name) && translated.users.some(({ user }) => user === name)
   const users = (await admin.exportDefinitions()).users?.filter(({ user }) => !isImported(user)) ?? []
   await addPatterns(call, users, (await translateFor({ ...current, users }, [])).definitions.users)
+  // The user who adds a virtual host may use it, and so can repeat the import.
+  if (call.user !== '') for (const name of added) await grantEverything(call, hostNamed(call, name), call.user)
   return omissions
+}
+
+/**
+ * Checks the import. The caller, who is an admin, first gets the permissions to fill the virtual hosts that it adds, and
+ * loses them again if the check fails.
+ */
+async function dryRun(call: Call, definitions: Definitions, added: readonly string[]): Promise<void> {
+  const { client, services, raw, user } = call
+  const patterns = added.map((name) => allOf(prefixOf(name)))
+  const missing = ([...finePermissions, 'publish'] as const)
+    .map((list) => [list, patterns.filter((each) => !services.may(raw.session, list, each))] as const)
+    .filter(([, lacked]) => lacked.length > 0)
+  if (missing.length === 0) return await client.admin.importDefinitions(definitions, { dryRun: true })
+  await change(call, user, (current) => withAdditions(current, {}, { rights: Object.fromEntries(missing) }))
+  try {
+    await client.admin.importDefinitions(definitions, { dryRun: true })
+  } catch (error) {
+    await change(call, user, ({ rights, denied = {} }) => {
+      const kept = missing.map(([list, lacked]) => [
+        list,
+        (rights[list] ?? []).filter((each) => !lacked.includes(each)),
+      ])
+      return { rights: { ...rights, ...Object.fromEntries(kept) }, denied }
+    })
+    throw error
+  }
 }
 
 /**

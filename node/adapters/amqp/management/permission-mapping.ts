@@ -1,46 +1,24 @@
-/**
- * Converts between a user's patterns and RabbitMQ's three regular expressions for one virtual host. The cluster stores
- * only patterns, so the expressions that are shown are derived from them, and may differ from those that were set.
- */
+/** Changes a user's patterns to match RabbitMQ's three regular expressions for one virtual host. */
 import { MeshError } from '../../../../wire/errors.ts'
-import { decodeName } from '../../../../wire/model/name-escape.ts'
 import {
-  type FinePermission,
   finePermissions,
+  hasKind,
   includesPattern,
   isAllowed,
   type Permissions,
   sharesNames,
-  splitKind,
 } from '../../../../wire/model/permissions.ts'
 import { allOf, type Namespace, prefixIn } from '../../../../wire/model/virtual-host.ts'
 import { readRabbitFile } from '../definitions/file.ts'
-import { Host, type Omission } from '../definitions/host.ts'
+import { DEAD_LETTERS, Host, type Omission } from '../definitions/host.ts'
 import { translatePermissions } from '../definitions/permissions.ts'
+import type { Expressions } from '../definitions/user-expressions.ts'
 
-export type Expressions = Readonly<Record<FinePermission, string>>
 export type Patterns = Permissions
 
 /** The lists of patterns that RabbitMQ's permissions determine. */
 const LISTS = ['queues', ...finePermissions, 'publish', 'subscribe'] as const
 type Lists = Record<(typeof LISTS)[number], string[]>
-
-/** Returns what the user may do in the virtual host, or undefined if that is nothing. */
-export function expressionsIn({ rights, denied = {} }: Patterns, host: Namespace): Expressions | undefined {
-  const expressionOf = (permission: FinePermission) => {
-    const [allowed, excluded] = [rights, denied].map((lists) => [
-      ...new Set(
-        [...(lists.queues ?? []), ...(lists[permission] ?? [])].flatMap((each) => localExpression(each, host)),
-      ),
-    ]) as [string[], string[]]
-    if (allowed.length === 0 || excluded.includes('.*')) return ''
-    if (allowed.includes('.*') && excluded.length === 0) return '.*'
-    const exceptions = excluded.length === 0 ? '' : `(?!(${excluded.join('|')})$)`
-    return `^${exceptions}${allowed.includes('.*') ? '.*' : `(${allowed.join('|')})`}$`
-  }
-  const expressions = { configure: expressionOf('configure'), write: expressionOf('write'), read: expressionOf('read') }
-  return Object.values(expressions).some(Boolean) ? expressions : undefined
-}
 
 /**
  * Returns the user's patterns after its permissions in one virtual host were replaced. Those in other virtual hosts
@@ -90,6 +68,9 @@ export function withExpressions(
       const sources = list === 'publish' ? rights[list] : [...rights.queues, ...rights[list]]
       const isReached = sources.some((each) => !isInHost(each) && sharesNames(each, all))
       if (isReached && !isAllowed(wanted, list, all)) denied[list].push(all)
+      // The default dead-letter queue holds messages of this virtual host too.
+      const isClosed = list !== 'publish' && !isAllowed(wanted, list, all)
+      if (isClosed && isAllowed({ rights, denied }, list, DEAD_LETTERS)) denied[list].push(DEAD_LETTERS)
     }
   }
   const result = { rights, denied }
@@ -132,40 +113,10 @@ export function withAdditions(user: Patterns, before: Partial<Patterns>, after: 
   return { rights: merged('rights'), denied: merged('denied') }
 }
 
-function hasKind(pattern: string): boolean {
-  return splitKind(pattern)[0] !== undefined
-}
-
 function isPlain(pattern: string): boolean {
   return !hasKind(pattern)
 }
 
 function listsOf(lists: Patterns['denied'] = {}, isWanted = (_pattern: string) => true): Lists {
   return Object.fromEntries(LISTS.map((list) => [list, (lists[list] ?? []).filter(isWanted)])) as Lists
-}
-
-/** Converts a pattern to a regular expression for the names in the virtual host. Returns none if it is about others. */
-function localExpression(pattern: string, host: Namespace): string[] {
-  if (hasKind(pattern)) return []
-  // AMQP clients do not use the cluster's own queues.
-  if (host.prefix === undefined)
-    return host.contains(pattern) && !pattern.startsWith('meshmq.') ? [toExpression(pattern)] : []
-  if (includesPattern(pattern, allOf(host.prefix))) return ['.*']
-  const [first, ...rest] = pattern.split('.')
-  if (first === '#') return [toExpression(pattern)]
-  return (first === '*' || first === host.prefix) && rest.length > 0 ? [toExpression(rest.join('.'))] : []
-}
-
-function toExpression(pattern: string): string {
-  if (pattern === '#' || pattern === '*.#') return '.*'
-  const literal = (text: string) => decodeName(text).replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
-  const isPrefix = /[^.]\*$/.test(pattern)
-  const words = (isPrefix ? pattern.slice(0, -1) : pattern).split('.')
-  const parts = words.map((word, i) => {
-    // A `#` may stand for no word at all, so it includes the dot that separates it from its neighbour.
-    if (word === '#') return i === 0 ? '(.*\\.)?' : '(\\..*)?'
-    const dot = i === 0 || (i === 1 && words[0] === '#') ? '' : '\\.'
-    return dot + (word === '*' ? '[^.]+' : literal(word))
-  })
-  return parts.join('') + (isPrefix ? '.*' : '')
 }

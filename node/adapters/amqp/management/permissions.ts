@@ -1,20 +1,41 @@
 /** The routes for the permissions of users. permission-mapping.ts converts them. */
 import type { UserInfo } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { permissionsText } from '../../../../wire/model/permissions.ts'
+import type { UserMetadataChanges } from '../../../../wire/model/metadata.ts'
+import { finePermissions, permissionsText } from '../../../../wire/model/permissions.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import { permissionSchema } from '../definitions/file.ts'
+import { Expression } from '../definitions/expression.ts'
+import { permissionSchema, userPermissionsSchema } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'
-import { allHosts, bodyOf, type Call, hostNamed, list, missing, NO_CONTENT, one, type Reply, stored } from './call.ts'
-import { type Expressions, expressionsIn, type Patterns, withExpressions, withoutHost } from './permission-mapping.ts'
-import { userNamed } from './users.ts'
+import {
+  derivedExpressions,
+  type Expressions,
+  expressionsIn,
+  expressionsMetadata,
+} from '../definitions/user-expressions.ts'
+import {
+  allHosts,
+  bodyOf,
+  type Call,
+  hostNamed,
+  list,
+  missing,
+  NO_CONTENT,
+  one,
+  type PutResult,
+  type Reply,
+  stored,
+} from './call.ts'
+import { type Patterns, withExpressions, withoutHost } from './permission-mapping.ts'
+import { putUser, userNamed } from './users.ts'
 
 /** How often a change is tried while other changes of the same user get ahead of it. */
 const TRIES_MAX = 20
 const EVERYTHING: Expressions = { configure: '.*', write: '.*', read: '.*' }
 const NOTHING: Expressions = { configure: '', write: '', read: '' }
 
-type User = Pick<UserInfo, 'user'> & Partial<Patterns>
+type User = Pick<UserInfo, 'user' | 'metadata'> & Partial<Patterns>
+type Change = Patterns & { readonly metadata?: UserMetadataChanges }
 
 export async function listPermissions(call: Call): Promise<Reply> {
   return list(permissionRows(await call.client.admin.users(), allHosts(call)))
@@ -36,12 +57,31 @@ export async function showPermissions(call: Call, vhost: string, name: string): 
 export async function putPermissions(call: Call, vhost: string, name: string): Promise<Reply> {
   const given = bodyOf(call, permissionSchema, { user: name })
   const host = hostNamed(call, vhost)
+  checkExpressions(given)
+  const { hasExisted, omissions } = await setExpressions(call, host, name, given)
+  return stored(hasExisted, omissions)
+}
+
+async function setExpressions(call: Call, host: Namespace, name: string, given: Expressions): Promise<PutResult> {
   const omissions: Omission[] = []
   const before = await change(call, name, (user) => {
     omissions.length = 0
-    return withExpressions(user, host, given, call.services.publicFacts.prefixes, omissions)
+    return replaced(call, user, host, given, omissions)
   })
-  return stored(expressionsIn(before, host) !== undefined, omissions)
+  return { hasExisted: expressionsIn(before, host) !== undefined, omissions }
+}
+
+/** Serves the `PUT` of a user, whose body may also have `permissions` by virtual host. */
+export async function putUserWithPermissions(call: Call, name: string): Promise<Reply> {
+  const wanted = Object.entries(bodyOf(call, userPermissionsSchema).permissions ?? {})
+  for (const [vhost, given] of wanted) {
+    hostNamed(call, vhost)
+    checkExpressions(given)
+  }
+  const { hasExisted, omissions } = await putUser(call, name)
+  for (const [vhost, given] of wanted)
+    omissions.push(...(await setExpressions(call, hostNamed(call, vhost), name, given)).omissions)
+  return stored(hasExisted, omissions)
 }
 
 export async function deletePermissions(call: Call, vhost: string, name: string): Promise<Reply> {
@@ -51,32 +91,55 @@ export async function deletePermissions(call: Call, vhost: string, name: string)
       host.contains(each),
     )
     if (expressionsIn(user, host) === undefined && !mayUseTopics) throw missing()
-    return withExpressions(user, host, NOTHING, call.services.publicFacts.prefixes, [])
+    return replaced(call, user, host, undefined)
   })
   return NO_CONTENT
+}
+
+/** Throws MeshError Validation for an unusable expression, which would silently take the user's access away. */
+function checkExpressions(given: Expressions): void {
+  for (const permission of finePermissions) {
+    if (new Expression(given[permission], { steps: 0 }).isUsable) continue
+    throw new MeshError('Validation', `${permission}: the regular expression is invalid, too large or not supported`)
+  }
+}
+
+/** Returns the change that replaces the user's permissions in the virtual host, or without `given` removes them. */
+function replaced(
+  call: Call,
+  user: UserInfo,
+  host: Namespace,
+  given: Expressions | undefined,
+  omissions: Omission[] = [],
+): Change {
+  const patterns = withExpressions(user, host, given ?? NOTHING, call.services.publicFacts.prefixes, omissions)
+  return { ...patterns, metadata: expressionsMetadata(patterns, host, given) }
 }
 
 /** Gives the user all permissions in the virtual host, unless its patterns cover the host already. */
 export async function grantEverything(call: Call, host: Namespace, name: string): Promise<void> {
   await change(call, name, (user) => {
-    const hasAll = JSON.stringify(expressionsIn(user, host)) === JSON.stringify(EVERYTHING)
-    return hasAll ? user : withExpressions(user, host, EVERYTHING, call.services.publicFacts.prefixes, [])
+    const hasAll = JSON.stringify(derivedExpressions(user, host)) === JSON.stringify(EVERYTHING)
+    return hasAll ? user : replaced(call, user, host, EVERYTHING)
   })
 }
 
 /** Removes the patterns for a deleted virtual host from all users, since they would now match names in `/`. */
-export async function forgetVirtualHost(call: Call, prefix: string): Promise<void> {
+export async function forgetVirtualHost(call: Call, host: Namespace): Promise<void> {
+  const without = (user: UserInfo) => ({
+    ...withoutHost(user, host.prefix!),
+    metadata: expressionsMetadata(user, host),
+  })
   for (const user of await call.client.admin.users()) {
-    const isAffected = permissionsText(withoutHost(user, prefix)) !== permissionsText(user)
-    if (isAffected) await change(call, user.user, (current) => withoutHost(current, prefix))
+    if (differs(user, without(user))) await change(call, user.user, without)
   }
 }
 
 /** Describes the permissions of these users in these virtual hosts, as RabbitMQ does. */
 export function* permissionRows(users: readonly User[], hosts: readonly Namespace[]): Iterable<object> {
-  for (const { user, rights = {}, denied = {} } of users) {
+  for (const { user, rights = {}, denied = {}, metadata = {} } of users) {
     for (const host of hosts) {
-      const expressions = expressionsIn({ rights, denied }, host)
+      const expressions = expressionsIn({ rights, denied, metadata }, host)
       if (expressions !== undefined) yield { user, vhost: host.name, ...expressions }
     }
   }
@@ -86,17 +149,22 @@ export function* permissionRows(users: readonly User[], hosts: readonly Namespac
  * Changes a user's patterns by compare-and-set, since tools set the permissions of several virtual hosts at once.
  * Returns the user as it was before.
  */
-export async function change(call: Call, name: string, changed: (user: UserInfo) => Patterns): Promise<UserInfo> {
+export async function change(call: Call, name: string, changed: (user: UserInfo) => Change): Promise<UserInfo> {
   for (let tries = 1; ; tries++) {
     const user = await userNamed(call, name)
-    const { rights, denied = {} } = changed(user)
+    const { rights, denied = {}, metadata = {} } = changed(user)
     const ifPermissions = permissionsText(user)
-    if (permissionsText({ rights, denied }) === ifPermissions) return user
+    if (!differs(user, { rights, denied, metadata })) return user
     try {
-      await call.raw.command({ type: 'setUser', user: name, rights, denied, ifPermissions })
+      await call.raw.command({ type: 'setUser', user: name, rights, denied, metadata, ifPermissions })
       return user
     } catch (error) {
       if (!(error instanceof MeshError) || error.code !== 'Conflict' || tries === TRIES_MAX) throw error
     }
   }
+}
+
+function differs(user: UserInfo, { metadata = {}, ...patterns }: Change): boolean {
+  const changesMetadata = Object.entries(metadata).some(([key, value]) => value !== (user.metadata?.[key] ?? null))
+  return changesMetadata || permissionsText(patterns) !== permissionsText(user)
 }

@@ -2,11 +2,12 @@
 
 import type { UserInfo, UserRights } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import { KNOWN_TAGS, rightsOfTags, tagsOf } from '../../../../wire/model/user-tags.ts'
 import { isPassword } from '../../../auth/passwords.ts'
 import { userSchema } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'
 import { translateUsers } from '../definitions/users.ts'
-import { bodyOf, type Call, list, missing, NO_CONTENT, one, type Reply, stored } from './call.ts'
+import { bodyOf, type Call, list, missing, NO_CONTENT, one, type PutResult, type Reply } from './call.ts'
 
 /**
  * Stands for the hash of a password, which is not in RabbitMQ's format and is never shown. An empty hash would mean that
@@ -23,7 +24,7 @@ export async function showUser(call: Call, name: string): Promise<Reply> {
 }
 
 /** Creates the user, or changes its tags and password. Its permissions and tokens stay. */
-export async function putUser(call: Call, name: string): Promise<Reply> {
+export async function putUser(call: Call, name: string): Promise<PutResult> {
   const given = bodyOf(call, userSchema, { name })
   const known = (await call.client.admin.users()).find(({ user }) => user === name)
   const hash = given.password_hash === HIDDEN_HASH ? undefined : given.password_hash
@@ -35,7 +36,7 @@ export async function putUser(call: Call, name: string): Promise<Reply> {
     throw new MeshError('Validation', `the user '${name}': ${problems[0]!.reason}`)
   }
   const password = translated.password ?? (hash === '' || given.password === '' ? null : undefined)
-  const admin = given.tags.includes('administrator')
+  const { admin, observe, policymaker } = rightsOfTags(given.tags)
   if (call.services.access.isOpen && !(admin && password)) {
     throw new MeshError(
       'Precondition',
@@ -45,20 +46,22 @@ export async function putUser(call: Call, name: string): Promise<Reply> {
   // An administrator of RabbitMQ may set policies and delete virtual hosts, which needs `manage`. No other tag stands
   // for `manage`, so other users keep it as it is.
   const manage = (admin || known?.rights.admin) && { manage: admin }
-  const rights = { admin, observe: given.tags.includes('monitoring'), ...manage }
+  // Machine version 5 would reject `policymaker` even if it is false.
+  const rights = { admin, observe, ...manage, ...((policymaker || known?.rights.policymaker) && { policymaker }) }
   // Setting a password closes the user's connections and deletes its SCRAM verifiers, and tools repeat their requests.
   const isSame = known?.hasPassword && !hash && given.password && (await hasPassword(call, name, given.password))
   await call.raw.command({
     type: 'setUser',
     user: name,
     rights,
+    metadata: { tags: given.tags.join() },
     ...(password !== undefined && !isSame && { password }),
   })
-  const ignored = given.tags.filter((tag) => !['administrator', 'monitoring', 'management'].includes(tag))
-  return stored(
-    known !== undefined,
-    ignored.map((tag) => ({ kind: 'user', name, reason: `the tag '${tag}' has no equivalent` })),
-  )
+  const ignored = given.tags.filter((tag) => !KNOWN_TAGS.includes(tag))
+  return {
+    hasExisted: known !== undefined,
+    omissions: ignored.map((tag) => ({ kind: 'user', name, reason: `the tag '${tag}' has no equivalent` })),
+  }
 }
 
 async function hasPassword({ client }: Call, name: string, password: string): Promise<boolean> {
@@ -79,13 +82,8 @@ export async function userNamed({ client }: Call, name: string): Promise<UserInf
   return found
 }
 
-export function userRow(user: {
-  readonly user: string
-  readonly hasPassword: boolean
-  readonly rights?: UserRights
-}): object {
-  const { admin, observe, manage } = user.rights ?? {}
-  // Every user may use the API, which RabbitMQ's tag `management` stands for.
-  const tag = admin ? 'administrator' : observe || manage ? 'monitoring' : 'management'
-  return { name: user.user, password_hash: user.hasPassword ? HIDDEN_HASH : '', tags: [tag], limits: {} }
+export function userRow(
+  user: Pick<UserInfo, 'user' | 'hasPassword' | 'metadata'> & { readonly rights?: UserRights },
+): object {
+  return { name: user.user, password_hash: user.hasPassword ? HIDDEN_HASH : '', tags: tagsOf(user), limits: {} }
 }

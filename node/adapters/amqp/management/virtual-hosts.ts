@@ -1,27 +1,27 @@
 /** The routes that add and delete virtual hosts. Those that list them are in node/admin/management/. */
 import { MeshError } from '../../../../wire/errors.ts'
+import { virtualHostMetadataProblem } from '../../../../wire/model/metadata.ts'
 import { Namespace, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
-import { type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
+import { metadataOf, metadataSchema } from '../definitions/file.ts'
+import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
 import { importFile } from './definitions.ts'
-import { forgetVirtualHost, grantEverything } from './permissions.ts'
+import { forgetVirtualHost } from './permissions.ts'
 
 export async function putVirtualHost(call: Call, name: string): Promise<Reply> {
-  const { client, raw, services, body, user } = call
-  if (name === ROOT_HOST) return NO_CONTENT
-  const problem = virtualHostProblem(name)
+  const { client, raw, services } = call
+  const given = bodyOf(call, metadataSchema)
+  const metadata = metadataOf(given)
+  const hasMetadata = Object.keys(metadata).length > 0
+  if (name === ROOT_HOST && !hasMetadata) return NO_CONTENT
+  const problem = (name === ROOT_HOST ? undefined : virtualHostProblem(name)) ?? virtualHostMetadataProblem(metadata)
   if (problem !== undefined) throw new MeshError('Validation', problem)
   if (new Namespace(name, services.publicFacts.prefixes).exists || !services.may(raw.session, 'admin')) {
-    // This changes nothing, but checks the permission and writes the audit line.
-    await client.admin.addVirtualHost(name)
+    // Even without metadata, this checks the permission and writes the audit line.
+    await client.admin.addVirtualHost(name, hasMetadata ? { metadata } : {})
     return NO_CONTENT
   }
   // An import also keeps the users of RabbitMQ whose wildcards would match the new names out of the virtual host.
-  const omissions = await importFile(call, {
-    vhosts: [{ name, default_queue_type: body.default_queue_type || undefined }],
-  })
-  // As in RabbitMQ, the user who adds a virtual host may use it.
-  if (user !== '') await grantEverything(call, hostNamed(call, name), user)
-  return stored(false, omissions)
+  return stored(false, await importFile(call, { vhosts: [{ name, ...given }] }))
 }
 
 export async function deleteVirtualHost(call: Call, name: string): Promise<Reply> {
@@ -29,6 +29,6 @@ export async function deleteVirtualHost(call: Call, name: string): Promise<Reply
   const host = hostNamed(call, name)
   // Without `admin`, the contents must not be deleted before the removal of the virtual host is refused.
   await client.admin.removeVirtualHost(name, { force: services.may(raw.session, 'admin') })
-  await forgetVirtualHost(call, host.prefix!)
+  await forgetVirtualHost(call, host)
   return NO_CONTENT
 }

@@ -152,7 +152,7 @@ export class Queues {
    */
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
-    const settings = readDeclaration(this.#host, queue, method)
+    const settings = readDeclaration(this.#host, queue, given === '' ? method : this.#withDefaultType(queue, method))
     this.#unknown.log(this.#host.fullName(queue), method.arguments)
     if (isStream(settings.amqp)) return await this.#makeStream(queue, given, settings)
     const command = {
@@ -170,6 +170,15 @@ export class Queues {
         this.#publicFacts.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
+  }
+
+  /** Adds the virtual host's default queue type to a declaration without a type. An existing queue keeps its type. */
+  #withDefaultType(queue: string, method: Methods['queue.declare']): Methods['queue.declare'] {
+    const type = this.#publicFacts.defaultQueueTypeOf(this.#host.name)
+    if (type === 'classic' || !method.durable || method.exclusive || method.autoDelete) return method
+    const current = this.#declared(this.#host.fullName(queue))
+    if (current !== undefined && current.amqp?.['x-queue-type'] !== type) return method
+    return { ...method, arguments: { 'x-queue-type': type, ...method.arguments } }
   }
 
   /**

@@ -232,7 +232,13 @@ describe('permissions', () => {
     ]
     const result = await translated({ users }, { users: [{ user: 'ops', rights: { admin: true } }] })
     expect(result.users).toEqual([
-      { user: 'ann', rights: { admin: true, observe: true }, denied: {}, quotas: { connections: 5 } },
+      {
+        user: 'ann',
+        rights: { admin: true, observe: true },
+        metadata: { tags: 'administrator,monitoring' },
+        denied: {},
+        quotas: { connections: 5 },
+      },
     ])
     expect(result.listed).toMatch(
       /^user ann: .*not a salted sha256 hash.*\nuser guest: .*\nuser ops: it exists already/,

@@ -1,0 +1,86 @@
+/**
+ * Shows a user's permissions in a virtual host as RabbitMQ's three regular expressions. Only patterns grant access, but
+ * deployment tools expect to read the expressions that they have set. So the user's metadata keeps those, with a digest
+ * of what they have granted. Once the patterns grant something else, the expressions are derived from the patterns.
+ */
+import { createHash } from 'node:crypto'
+import type { UserMetadata, UserMetadataChanges } from '../../../../wire/model/metadata.ts'
+import { decodeName } from '../../../../wire/model/name-escape.ts'
+import { type FinePermission, hasKind, includesPattern, type Permissions } from '../../../../wire/model/permissions.ts'
+import { allOf, type Namespace } from '../../../../wire/model/virtual-host.ts'
+
+export type Expressions = Readonly<Record<FinePermission, string>>
+
+/** Returns the expressions to show, or undefined if the user has none in the virtual host. */
+export function expressionsIn(
+  user: Permissions & { readonly metadata?: UserMetadata },
+  host: Namespace,
+): Expressions | undefined {
+  const derived = derivedExpressions(user, host)
+  const [digest, configure = '', write = '', read = ''] = user.metadata?.[keyOf(host)]?.split('\n') ?? []
+  return digest !== undefined && digest === digestOf(derived) ? { configure, write, read } : derived
+}
+
+/** Returns the change of metadata that records the expressions for the user's new patterns, or that removes them. */
+export function expressionsMetadata(user: Permissions, host: Namespace, given?: Expressions): UserMetadataChanges {
+  const derived = derivedExpressions(user, host)
+  const isNeeded = given !== undefined && textOf(given) !== textOf(derived)
+  return { [keyOf(host)]: isNeeded ? `${digestOf(derived)}\n${textOf(given)}` : null }
+}
+
+function keyOf({ name }: Namespace): string {
+  return `permissions:${name}`
+}
+
+/** Writes one expression on each line. */
+function textOf(expressions: Expressions | undefined): string {
+  const sources = expressions ? [expressions.configure, expressions.write, expressions.read] : []
+  return sources.map((source) => source.replaceAll('\n', '\\n')).join('\n')
+}
+
+function digestOf(expressions: Expressions | undefined): string {
+  return createHash('sha256').update(textOf(expressions)).digest('base64url').slice(0, 12)
+}
+
+/** Returns what the user may do in the virtual host, or undefined if that is nothing. */
+export function derivedExpressions({ rights, denied = {} }: Permissions, host: Namespace): Expressions | undefined {
+  const expressionOf = (permission: FinePermission) => {
+    const [allowed, excluded] = [rights, denied].map((lists) => [
+      ...new Set(
+        [...(lists.queues ?? []), ...(lists[permission] ?? [])].flatMap((each) => localExpression(each, host)),
+      ),
+    ]) as [string[], string[]]
+    if (allowed.length === 0 || excluded.includes('.*')) return ''
+    if (allowed.includes('.*') && excluded.length === 0) return '.*'
+    const exceptions = excluded.length === 0 ? '' : `(?!(${excluded.join('|')})$)`
+    return `^${exceptions}${allowed.includes('.*') ? '.*' : `(${allowed.join('|')})`}$`
+  }
+  const expressions = { configure: expressionOf('configure'), write: expressionOf('write'), read: expressionOf('read') }
+  return Object.values(expressions).some(Boolean) ? expressions : undefined
+}
+
+/** Converts a pattern to a regular expression for the names in the virtual host. Returns none if it is about others. */
+function localExpression(pattern: string, host: Namespace): string[] {
+  if (hasKind(pattern)) return []
+  // AMQP clients do not use the cluster's own queues.
+  if (host.prefix === undefined)
+    return host.contains(pattern) && !pattern.startsWith('meshmq.') ? [toExpression(pattern)] : []
+  if (includesPattern(pattern, allOf(host.prefix))) return ['.*']
+  const [first, ...rest] = pattern.split('.')
+  if (first === '#') return [toExpression(pattern)]
+  return (first === '*' || first === host.prefix) && rest.length > 0 ? [toExpression(rest.join('.'))] : []
+}
+
+function toExpression(pattern: string): string {
+  if (pattern === '#' || pattern === '*.#') return '.*'
+  const literal = (text: string) => decodeName(text).replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const isPrefix = /[^.]\*$/.test(pattern)
+  const words = (isPrefix ? pattern.slice(0, -1) : pattern).split('.')
+  const parts = words.map((word, i) => {
+    // A `#` may stand for no word at all, so it includes the dot that separates it from its neighbour.
+    if (word === '#') return i === 0 ? '(.*\\.)?' : '(\\..*)?'
+    const dot = i === 0 || (i === 1 && words[0] === '#') ? '' : '\\.'
+    return dot + (word === '*' ? '[^.]+' : literal(word))
+  })
+  return parts.join('') + (isPrefix ? '.*' : '')
+}

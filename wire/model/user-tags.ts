@@ -1,0 +1,34 @@
+/** Converts between RabbitMQ's user tags and permissions. */
+import type { UserMetadata } from './metadata.ts'
+import type { UserRights } from './permissions.ts'
+
+/** The tags that have a meaning. `management` needs no permission, since every user may use the management API. */
+export const KNOWN_TAGS: readonly string[] = ['administrator', 'monitoring', 'policymaker', 'management']
+
+/** Returns the permissions that the tags stand for. */
+export function rightsOfTags(tags: readonly string[]): Record<'admin' | 'observe' | 'policymaker', boolean> {
+  return {
+    admin: tags.includes('administrator'),
+    observe: tags.includes('monitoring'),
+    policymaker: tags.includes('policymaker'),
+  }
+}
+
+/** Returns the tags as they were set while they agree with the user's permissions, and otherwise derives them. */
+export function tagsOf({
+  rights = {},
+  metadata,
+}: {
+  readonly rights?: UserRights
+  readonly metadata?: UserMetadata
+}): string[] {
+  const stored = metadata?.tags?.split(',').filter(Boolean)
+  const derived = derivedTags(rights)
+  return stored !== undefined && derivedTags(rightsOfTags(stored)).join() === derived.join() ? stored : derived
+}
+
+function derivedTags({ admin, observe, manage, policymaker }: UserRights): string[] {
+  if (admin) return ['administrator']
+  const tags = [...(observe || manage ? ['monitoring'] : []), ...(policymaker ? ['policymaker'] : [])]
+  return tags.length > 0 ? tags : ['management']
+}
