@@ -11,7 +11,7 @@ import {
   type ExchangeTarget,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
-import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/metadata.ts'
+import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
 import {
   checkExchangeName,
   checkPattern,

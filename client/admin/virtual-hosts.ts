@@ -3,7 +3,11 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/session.ts'
-import { METADATA_VERSION, type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/metadata.ts'
+import {
+  METADATA_VERSION,
+  type VirtualHostMetadata,
+  virtualHostMetadataProblem,
+} from '../../wire/model/management/metadata.ts'
 import { ROOT_HOST, VIRTUAL_HOSTS_VERSION, virtualHostProblem } from '../../wire/model/virtual-host.ts'
 import { defined, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'

@@ -1,6 +1,6 @@
 /** The routes that describe the cluster: `/api/overview`, `/api/vhosts`, `/api/nodes` and `/api/whoami`. */
 
-import { tagsOf } from '../../../wire/model/user-tags.ts'
+import { tagsOf } from '../../../wire/model/management/user-tags.ts'
 import { parseHostPort } from '../../config/address.ts'
 import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'

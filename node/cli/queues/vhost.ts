@@ -1,6 +1,6 @@
 /** `meshmq vhost`: adds, lists and removes the virtual hosts of AMQP clients. */
 import { type Command, Option } from 'commander'
-import { defaultQueueTypes, type VirtualHostMetadata } from '../../../wire/model/metadata.ts'
+import { defaultQueueTypes, type VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printTable } from '../io/output.ts'

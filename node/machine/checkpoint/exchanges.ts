@@ -3,12 +3,14 @@
  * use no exchange have none of these sections.
  */
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
+import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type State } from '../state/state.ts'
 import { type Found, flatMap, map } from './capture-steps.ts'
 import { byName, flag, integer, oneOf, settings, text } from './columns.ts'
 import { ensure, present } from './format.ts'
+import { metadataColumn } from './metadata.ts'
 import { type Sections, table } from './table.ts'
 
 const exchangeByName = byName('exchange', (name, { exchanges }) => exchanges.get(name))
@@ -23,10 +25,12 @@ export const exchangeSections = {
     },
   }),
   virtualHostMetadata: table({
-    columns: { name: text, metadata: text },
-    rows: ({ state }) =>
-      map(state.exchanges.virtualHostMetadata, ([name, each]) => ({ name, metadata: JSON.stringify(each) })),
-    restore: ({ name, metadata }, { state }) => state.exchanges.virtualHostMetadata.set(name, JSON.parse(metadata)),
+    columns: {
+      name: text,
+      metadata: metadataColumn<VirtualHostMetadata>((value) => virtualHostMetadataProblem(value) === undefined),
+    },
+    rows: ({ state }) => map(state.exchanges.virtualHostMetadata, ([name, metadata]) => ({ name, metadata })),
+    restore: ({ name, metadata }, { state }) => state.exchanges.virtualHostMetadata.set(name, metadata),
   }),
   exchanges: table({
     columns: {

@@ -1,5 +1,6 @@
 /** The users in a checkpoint, and the sessions that they own. A cluster without users has none of these sections. */
 
+import { areUserMetadataChanges, type UserMetadata } from '../../../wire/model/management/metadata.ts'
 import {
   type PatternRight,
   type PlainRight,
@@ -10,6 +11,7 @@ import { FIRST_QUOTAS, LATER_QUOTAS, QUOTAS } from '../../../wire/model/quotas.t
 import { flatMap, map } from './capture-steps.ts'
 import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
 import { ensure, present } from './format.ts'
+import { metadataColumn } from './metadata.ts'
 import type { Restoration } from './restore.ts'
 import { type Sections, table } from './table.ts'
 
@@ -27,7 +29,7 @@ export const userSections = {
       name: text,
       password: text,
       scram: since(6, text, ''),
-      metadata: since(6, text, '{}'),
+      metadata: since(6, metadataColumn<UserMetadata>(areUserMetadataChanges), {}),
       ...allOf(PLAIN_PERMISSIONS, flag),
       policymaker: since(6, flag, false),
       ...allOf(FIRST_QUOTAS, since(5, optional(real, NEVER), undefined)),
@@ -38,7 +40,7 @@ export const userSections = {
         name,
         password,
         scram,
-        metadata: JSON.stringify(metadata),
+        metadata,
         ...recordOf(PLAIN_PERMISSIONS, (right) => rights[right] === true),
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
@@ -47,7 +49,7 @@ export const userSections = {
       const user = state.users.add(row.name)
       user.password = row.password
       user.scram = row.scram
-      state.users.setMetadata(user, JSON.parse(row.metadata))
+      state.users.setMetadata(user, row.metadata)
       user.quotas = recordOf(
         QUOTAS.filter((quota) => row[quota] !== undefined),
         (quota) => row[quota]!,

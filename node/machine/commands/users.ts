@@ -9,7 +9,7 @@ import {
   USER_METADATA_CHARS_MAX,
   type UserMetadataChanges,
   userMetadataChars,
-} from '../../../wire/model/metadata.ts'
+} from '../../../wire/model/management/metadata.ts'
 import {
   accessKeyProblem,
   type DeniedPatterns,

@@ -2,7 +2,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
-import { virtualHostMetadataProblem } from '../../../wire/model/metadata.ts'
+import { virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { type Fields, isFields } from '../entry/msgpack-reader.ts'

@@ -12,7 +12,7 @@ import {
   type ExchangeSettings,
   SUBSCRIPTION_KEY_CHARS,
 } from '../../../wire/model/exchange.ts'
-import type { VirtualHostMetadata } from '../../../wire/model/metadata.ts'
+import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'

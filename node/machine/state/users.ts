@@ -4,7 +4,7 @@
  * logged in with a token of the configuration.
  */
 
-import { type UserMetadata, userMetadataChars } from '../../../wire/model/metadata.ts'
+import { type UserMetadata, userMetadataChars } from '../../../wire/model/management/metadata.ts'
 import {
   type DeniedPatterns,
   isAllowed,

@@ -1,6 +1,6 @@
 /** The metadata of users and virtual hosts. */
 import { expect, it } from 'vitest'
-import { USER_METADATA_CHARS_MAX } from '../../../wire/model/metadata.ts'
+import { USER_METADATA_CHARS_MAX } from '../../../wire/model/management/metadata.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf, World } from '../support/world.ts'
 

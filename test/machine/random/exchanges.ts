@@ -3,7 +3,7 @@ import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/contr
 import { headersText } from '../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { type ExchangeSettings, exchangeKinds } from '../../../wire/model/exchange.ts'
-import type { VirtualHostMetadata } from '../../../wire/model/metadata.ts'
+import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import { type Chooser, type Draw, type Fields, queueOf, type Rows } from './draws.ts'
 import { settingValues } from './settings.ts'
 

@@ -3,7 +3,7 @@ import * as z from 'zod'
 // With `z.core`, the bundle would contain all of zod's locales, and every node would load them.
 import { toDotPath } from 'zod/v4/core'
 import { MeshError } from '../../../../wire/errors.ts'
-import type { VirtualHostMetadata } from '../../../../wire/model/metadata.ts'
+import type { VirtualHostMetadata } from '../../../../wire/model/management/metadata.ts'
 import type { QueueType } from '../../../../wire/model/policies/policy.ts'
 import { ROOT_HOST } from '../../../../wire/model/virtual-host.ts'
 import type { Table } from '../codec/types.ts'

@@ -2,7 +2,7 @@
 
 import type { Definitions } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { virtualHostMetadataProblem } from '../../../../wire/model/metadata.ts'
+import { virtualHostMetadataProblem } from '../../../../wire/model/management/metadata.ts'
 import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'

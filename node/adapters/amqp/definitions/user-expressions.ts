@@ -4,7 +4,7 @@
  * of what they have granted. Once the patterns grant something else, the expressions are derived from the patterns.
  */
 import { createHash } from 'node:crypto'
-import type { UserMetadata, UserMetadataChanges } from '../../../../wire/model/metadata.ts'
+import type { UserMetadata, UserMetadataChanges } from '../../../../wire/model/management/metadata.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { type FinePermission, hasKind, includesPattern, type Permissions } from '../../../../wire/model/permissions.ts'
 import { allOf, type Namespace } from '../../../../wire/model/virtual-host.ts'

@@ -6,7 +6,8 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
-import { changedUserMetadata } from '../../../../wire/model/metadata.ts'
+import { changedUserMetadata } from '../../../../wire/model/management/metadata.ts'
+import { KNOWN_TAGS, rightsOfTags } from '../../../../wire/model/management/user-tags.ts'
 import {
   covers,
   finePermissions,
@@ -16,7 +17,6 @@ import {
   WRAPPED_PASSWORD_HASH,
 } from '../../../../wire/model/permissions.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
-import { KNOWN_TAGS, rightsOfTags } from '../../../../wire/model/user-tags.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'

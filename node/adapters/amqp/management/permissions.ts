@@ -1,7 +1,7 @@
 /** The routes for the permissions of users. permission-mapping.ts converts them. */
 import type { UserInfo } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import type { UserMetadataChanges } from '../../../../wire/model/metadata.ts'
+import type { UserMetadataChanges } from '../../../../wire/model/management/metadata.ts'
 import { finePermissions, permissionsText } from '../../../../wire/model/permissions.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from '../definitions/expression.ts'

@@ -2,7 +2,7 @@
 
 import type { UserInfo, UserRights } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { KNOWN_TAGS, rightsOfTags, tagsOf } from '../../../../wire/model/user-tags.ts'
+import { KNOWN_TAGS, rightsOfTags, tagsOf } from '../../../../wire/model/management/user-tags.ts'
 import { isPassword } from '../../../auth/passwords.ts'
 import { userSchema } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'

@@ -1,6 +1,6 @@
 /** The routes that add and delete virtual hosts. Those that list them are in node/admin/management/. */
 import { MeshError } from '../../../../wire/errors.ts'
-import { virtualHostMetadataProblem } from '../../../../wire/model/metadata.ts'
+import { virtualHostMetadataProblem } from '../../../../wire/model/management/metadata.ts'
 import { Namespace, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
 import { metadataOf, metadataSchema } from '../definitions/file.ts'
 import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'

@@ -1,6 +1,7 @@
 /** Converts between RabbitMQ's user tags and permissions. */
+
+import type { UserRights } from '../permissions.ts'
 import type { UserMetadata } from './metadata.ts'
-import type { UserRights } from './permissions.ts'
 
 /** The tags that have a meaning. `management` needs no permission, since every user may use the management API. */
 export const KNOWN_TAGS: readonly string[] = ['administrator', 'monitoring', 'policymaker', 'management']
