@@ -7,7 +7,7 @@ type Right = keyof UserRights
 const plain: Partial<Record<Right, string>> = {
   admin: 'change members and users, and take backups. An admin can grant itself every other permission.',
   manage: 'delete, purge and pause all queues, and override their settings.',
-  policymaker: 'set the policies of the virtual hosts in which the user may configure every name.',
+  policymaker: 'set the policies of the virtual hosts that the user may fully configure.',
   observe: 'see the status and all stats, but no messages.',
 }
 
