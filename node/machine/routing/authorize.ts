@@ -92,7 +92,7 @@ export function denyOwnTopic(
 export function denyInRoot(
   state: State,
   session: Session,
-  permission: 'write' | 'publish',
+  permission: 'write' | 'publish' | 'delete',
   ignored?: string,
 ): Rejection | undefined {
   const { rights = {}, denied = {} } = state.users.get(session.user) ?? {}

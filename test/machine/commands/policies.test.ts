@@ -175,6 +175,17 @@ describe('the permission for a policy', () => {
     ])
   })
 
+  it('is also policymaker, with configure for the whole virtual host', () => {
+    const codesWith = (rights: object) => {
+      const { attempt } = withUser(rights)
+      return [{}, { virtualHost: '/' }, { operator: true }].map((fields) => attempt({ expires: 9 }, fields))
+    }
+    expect(codesWith({ policymaker: true, configure: ['#'] })).toEqual(['ok', 'ok', 'Forbidden'])
+    expect(codesWith({ policymaker: true, configure: shop })).toEqual(['ok', 'Forbidden', 'Forbidden'])
+    expect(codesWith({ policymaker: true, configure: ['shop.mine'], queues: shop })).not.toContain('ok')
+    expect(codesWith({ configure: ['#'] })).not.toContain('ok')
+  })
+
   it.each(['dead-letter-exchange', 'dead-letter-routing-key', 'alternate-exchange'])(
     'with %s includes reading and publishing in the whole virtual host',
     (key) => {
@@ -209,6 +220,18 @@ describe('the work for policies', () => {
     expect(stats('later').maxLength).toBe(2)
     expect(runTimers(world.timeMs + 100)).toBeGreaterThan(0)
     expect(lengths()).toEqual(queues.map(() => 2))
+  })
+
+  it('takes a few hundred queues for each entry, and reaches all of them', () => {
+    const { world, configure, put, stats, runTimers } = policed(new World())
+    const queues = Array.from({ length: 1000 }, (_, i) => `q${i}`)
+    for (const queue of queues) configure(queue)
+    const updated = () => queues.filter((queue) => stats(queue).maxLength === 1).length
+    put('p', '^q', { 'max-length': 1 })
+    expect(updated()).toBeGreaterThan(100)
+    expect(updated()).toBeLessThan(400)
+    runTimers(world.timeMs + 100)
+    expect(updated()).toBe(1000)
   })
 
   it('is limited by the size of the patterns in a virtual host', () => {

@@ -307,6 +307,7 @@ export interface ModelUser {
   readonly name: string
   readonly password: string
   readonly scram: string
+  readonly metadata: Readonly<Record<string, string>>
   /** Digests by names. */
   readonly tokens: Readonly<Record<string, string>>
   /** Ids, in the order in which they were added. */
@@ -328,6 +329,7 @@ export interface ModelRedrive {
   readonly queue: ModelQueue
   /** Undefined: each dead letter goes back to the queue that it came from. */
   to: ModelQueue | undefined
+  isCancelled?: true
   stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
   readonly origin: string | undefined
   /** It takes only the dead letters of this user's queues. */
@@ -478,6 +480,7 @@ export class ModelState {
   schedules: ModelSchedule[] = []
   consumerGroups: ModelConsumerGroup[] = []
   virtualHosts: string[] = []
+  readonly virtualHostMetadata = new Map<string, object>()
   readonly limits: Record<string, number | undefined> = {}
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
