@@ -79,7 +79,8 @@ export function stagesOf(isFull) {
       faults('faults-redis', 'redis', 'kill,partition', '', 120),
       faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
       faults('faults-stream', 'stream', 'kill,partition,lost-writes', '', 120),
-      faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120),
+      // A power cut loses nothing while another node's disk is damaged. With this seed, seven cuts meet intact disks.
+      faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120, 15),
       faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
       // The nemesis `clock` needs libfaketime.
       { ...schedules, command: withPrograms(schedules.command) },
@@ -122,8 +123,8 @@ function differential(protocol, program) {
 }
 
 /** Besides its `seconds`, a run needs about fifteen to start, heal, drain and converge. */
-function faults(name, workload, nemesis, flags = '', seconds = 30) {
+function faults(name, workload, nemesis, flags = '', seconds = 30, seed = 7) {
   const command =
-    `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds ${seconds} --seed 7 ${flags}`.trimEnd()
+    `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds ${seconds} --seed ${seed} ${flags}`.trimEnd()
   return { name, command, budgetSeconds: seconds + 15, repeatOn: VERDICT_UNKNOWN }
 }
