@@ -53,10 +53,17 @@ async function measure(bench: Bench, topics: number, partitionsEach: number) {
     await takeStallMs(bench)
     await createGroups(kafka, partitions, GROUPS)
     await fill(kafka, partitions, Math.min(FILL_BYTES, options.runBytes))
+    for (let i = 0; i < GROUPS; i++) {
+      await client
+        .stream(partitions[(i * partitionsEach) % partitions.length]!.topic)
+        .group(`workers-${i}`)
+        .declare()
+    }
     await untilQuiet(bench)
     const fillStallMs = await takeStallMs(bench)
     await startConsumer(kafka, partitions)
     await client.admin.streams()
+    await client.admin.queues()
     await client.admin.consumerGroups()
     await client.admin.exportDefinitions()
     const records = options.messages ?? RECORDS

@@ -88,14 +88,13 @@ export class Admin {
     this.#settings = settings
   }
 
-  /**
-   * Lists the stats of all queues that the user may see. Rejects with `LimitExceeded` if they do not fit into one
-   * response; use `queuePage` then.
-   */
+  /** Lists the stats of all queues that the user may see. To filter or sort very many queues, use `queuePage`. */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
     rejectUnknown('queues', options, STATS_OPTIONS)
     const consistent = options?.consistent ?? false
-    return (await this.#session.requests.query('queues', { consistent }, { signal: options?.signal })) as QueueStats[]
+    return await readAllPages((after) =>
+      this.#session.requests.query('queues', { after, consistent }, { signal: options?.signal }),
+    )
   }
 
   /**

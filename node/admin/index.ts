@@ -9,6 +9,7 @@ export type {
   AdapterStatus,
   AdminSource,
   ConsumerGroupMetrics,
+  GroupMetrics,
   MemberProgress,
   MemberStatus,
   MessageTotals,

@@ -209,7 +209,8 @@ export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
 }
 
 export interface StreamsMetrics {
-  readonly groups: readonly GroupMetrics[]
+  /** A generator that computes the metrics of the SDK's stream groups in short steps. */
+  readonly groups: Generator<undefined, readonly GroupMetrics[]>
   /**
    * A generator that computes, in short steps, the metrics of each Kafka or Redis group for each stream that it reads.
    */

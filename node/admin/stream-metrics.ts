@@ -20,7 +20,7 @@ const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
 }
 
 export async function addStreams(registry: Registry, metrics: StreamsMetrics, seriesMax: number): Promise<void> {
-  const { groups, delayedBatches, waitingDeadLetters, segments, segmentBytes } = metrics
+  const { delayedBatches, waitingDeadLetters, segments, segmentBytes } = metrics
   const all = await runInSlices(systemClock, metrics.all)
   const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
   const rest = sorted.slice(seriesMax)
@@ -43,6 +43,7 @@ export async function addStreams(registry: Registry, metrics: StreamsMetrics, se
   addGauge(registry, 'meshmq_stream_dead_letters_waiting', 'Dead letters on their way to streams', waitingDeadLetters)
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
+  const groups = await runInSlices(systemClock, metrics.groups)
   const consumerGroups = await runInSlices(systemClock, metrics.consumerGroups)
   addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
   addMissed(registry, groups, consumerGroups, seriesMax)

@@ -1,9 +1,7 @@
 /** Splits long work into time slices, so that the event loop can run other work in between. */
 import type { Clock } from '../../raft/index.ts'
 
-/**
- * How many items `inSlices` visits before it yields to the event loop. That many queues take less than a millisecond.
- */
+/** The most items that `inSlices` visits in one turn. That many plain queues take less than a millisecond. */
 const SLICE = 500
 
 /** Resolves after the event loop has handled its pending events. */
@@ -11,15 +9,18 @@ export function nextTurn(clock: Pick<Clock, 'defer'>): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve))
 }
 
+/** Visits all items. A slice ends early if its items are costly, as stream groups with many partitions are. */
 export async function inSlices<T>(
-  clock: Pick<Clock, 'defer'>,
+  clock: Pick<Clock, 'defer' | 'now'>,
   all: Iterable<T>,
   visit: (each: T) => void,
 ): Promise<void> {
+  const slice = new TimeSlice(clock)
   let left = SLICE
   for (const each of all) {
-    if (left-- === 0) {
+    if (left-- === 0 || slice.isOver) {
       await nextTurn(clock)
+      slice.begin()
       left = SLICE - 1
     }
     visit(each)

@@ -9,6 +9,7 @@ import type {
   AdapterStatus,
   AdminSource,
   ConsumerGroupMetrics,
+  GroupMetrics,
   MemberProgress,
   MemberStatus,
   MetricsSnapshot,
@@ -316,22 +317,9 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
 
 function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   const { delayedRanges, segments, pages } = machine.streams.totals
-  const groups = Array.from(
-    machine.streamGroups.stats(),
-    ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {
-      return {
-        name: queue,
-        stream,
-        lag,
-        lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
-        missed,
-        blocked: Number(isBlocked),
-      }
-    },
-  )
   return {
     all: streamMetrics(machine),
-    groups,
+    groups: streamGroupMetrics(machine, nowMs),
     consumerGroups: consumerGroupMetrics(machine, nowMs),
     delayedBatches: delayedRanges,
     waitingDeadLetters: machine.streams.deadLetters.count,
@@ -365,10 +353,26 @@ function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
 }
 
 /**
- * The metrics of Kafka and Redis consumer groups are computed in steps, between which other work can run. A step
- * computes the lag for this many committed offsets, which takes about a millisecond.
+ * The metrics of groups are computed in steps, between which other work can run. A step computes the lag for this many
+ * offsets, which takes about a millisecond.
  */
 const STEP_OFFSETS = 1_000
+
+function* streamGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['groups'] {
+  // A group is listed twice if it is deleted and created again between two steps.
+  const all = new Map<string, GroupMetrics>()
+  let offsets = 0
+  for (const stats of machine.streamGroups.stats()) {
+    const { queue: name, stream, lag, oldestMs = nowMs, missed, isBlocked } = stats
+    const lagSeconds = Math.max(0, nowMs - oldestMs) / 1000
+    all.set(name, { name, stream, lag, lagSeconds, missed, blocked: Number(isBlocked) })
+    offsets += stats.offsets.length
+    if (offsets < STEP_OFFSETS) continue
+    offsets = 0
+    yield
+  }
+  return [...all.values()]
+}
 
 function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['consumerGroups'] {
   const all: ConsumerGroupMetrics[] = []

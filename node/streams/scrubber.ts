@@ -17,8 +17,8 @@ import type { PageStore } from './page-store.ts'
 
 const BYTES_PER_SECOND = 10_000_000
 const STEP_PAGES = 256
-/** A shorter read counts as this many pages. Otherwise thousands of small files would keep the node busy. */
-const STEP_PAGES_MIN = 64
+/** A short read is followed by the same pause. Otherwise thousands of small files would keep the node busy. */
+const STEP_PAUSE_MS = (1_000 * STEP_PAGES * PAGE_BYTES) / BYTES_PER_SECOND
 /** The delay from the start of the background check for disk damage to its first round, milliseconds. */
 export const SCRUB_START_MS = 10_000
 export const SCRUB_PAUSE_MS = 3_600_000
@@ -67,7 +67,7 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     if (read.isIntact.includes(false)) isIntact = false
     lost.add(page, read.bytes, read.isIntact)
     page += count
-    await pause(clock, (1_000 * Math.max(count, STEP_PAGES_MIN) * PAGE_BYTES) / BYTES_PER_SECOND, signal)
+    await pause(clock, STEP_PAUSE_MS, signal)
   }
   if (lost.count > 0) pages.markLostRanges(segment.name)
   // Clear a reported loss only if every page was checked: a seal may have added pages during this round.

@@ -8,6 +8,7 @@ import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { World } from '../machine/support/world.ts'
@@ -187,6 +188,23 @@ describe('a query', () => {
     ask({ id: 1, what: 'cluster', consistent: true })
     await answers()
     expect(socket.failures).toEqual([broken])
+  })
+
+  it.each(['queues', 'streams'])('for %s ends a page after 5,000 partitions', async (what) => {
+    const { world, ask, answers } = asking()
+    const client = world.open()
+    world.machine.raise(MACHINE_VERSION)
+    for (let i = 0; i < 7; i++) {
+      client.control({ type: 'declareStream', stream: `s${i}`, retention: {}, partitions: 1_000 })
+      client.control({ type: 'declareGroup', stream: `s${i}`, queue: `s${i}.group` })
+    }
+    const next = what === 'streams' ? 's4' : 's4.group'
+    ask({ id: 1, what, after: 's' })
+    ask({ id: 2, what, after: next })
+    expect(await answers()).toMatchObject([
+      { value: { rows: { length: 5 }, next } },
+      { value: { rows: { length: 2 } } },
+    ])
   })
 
   it('for all queues is refused, with the limit, if the answer would be too long for a client', async () => {

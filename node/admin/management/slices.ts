@@ -1,25 +1,13 @@
 /** Visits and sorts long lists in time slices. */
 import { systemClock } from '../../base/clock.ts'
-import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
+import { inSlices, nextTurn } from '../../base/time-slice.ts'
 
 /** The maximum number of items that are sorted without yielding to the event loop. */
 const RUN = 500
-/** The number of items that are visited between two checks of whether the time slice is over. */
-const CHECK_EVERY = 16
 
-/**
- * Visits all items in time slices. A slice is limited by time and not by count, since the cost of an item depends on
- * the user's permission patterns.
- */
-export async function visitAll<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
-  const slice = new TimeSlice(systemClock)
-  let count = 0
-  for (const item of items) {
-    visit(item)
-    if (++count % CHECK_EVERY !== 0 || !slice.isOver) continue
-    await nextTurn(systemClock)
-    slice.begin()
-  }
+/** Visits all items in time slices of the system's clock. */
+export function visitAll<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+  return inSlices(systemClock, items, visit)
 }
 
 /** Returns a sorted copy of the items. It is a merge sort in time slices, so a long list does not block the node. */

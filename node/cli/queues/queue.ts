@@ -1,7 +1,7 @@
 /** `meshmq queue`: shows, creates, binds, pauses, purges and deletes queues. */
 
 import type { Command } from 'commander'
-import type { Queue, QueueStats } from '../../../client/index.ts'
+import type { Queue } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -154,12 +154,7 @@ export function addReadOptions(command: Command): Command {
 }
 
 async function listQueues(pattern: string | undefined, options: QueueCommandOptions): Promise<void> {
-  const { Client } = await import('../../../client/client.ts')
-  const { readAllPages } = await import('../../../client/admin/listings.ts')
-  const consistent = options.local !== true
-  const all = await withClient(options, (client) =>
-    readAllPages<QueueStats>((after) => Client.sessionOf(client).requests.query('queues', { after, consistent })),
-  )
+  const all = await withClient(options, (client) => client.admin.queues({ consistent: options.local !== true }))
   const queues = all.filter(({ queue }) => pattern === undefined || nameMatches(pattern, queue))
   if (options.json) return printJson(queues)
   if (queues.length === 0) return printLine(pattern === undefined ? 'no queues' : `no queue matches '${pattern}'`)

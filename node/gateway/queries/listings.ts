@@ -154,13 +154,15 @@ export class Listings {
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
     const { clock, replica, wallNow } = this.#options
+    const storedTimes: (number | undefined)[] = []
+    await inSlices(clock, queues, (queue) => storedTimes.push(queue.oldestInStreamMs))
     const nowMs = wallNow()
     const { timeMs } = replica.machine
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
     // Machine time advances only with log entries, so add the time that has passed without one to the ages.
     const idleMs = clock.now() - this.#seen.atMs
     return oldest.map((message, i) => {
-      const storedMs = queues[i]!.oldestInStreamMs
+      const storedMs = storedTimes[i]
       const inStream = storedMs === undefined ? undefined : Math.max(0, Math.floor(nowMs - storedMs))
       if (message === undefined) return inStream
       const { index, wallMs } = message
@@ -174,18 +176,20 @@ export class Listings {
 
   async #queueRows(machine: Machine, queues: readonly QueueView[]): Promise<QueueRow[]> {
     const ages = await this.agesOf(queues)
-    return queues.flatMap(({ id, name }, i) => {
+    const rows: QueueRow[] = []
+    await inSlices(this.#options.clock, queues.entries(), ([i, { id, name }]) => {
       const stats = machine.queues.statsWithoutBindings(name)
       // Leave out a queue that was deleted while the ages of the messages were read.
-      if (stats === undefined) return []
+      if (stats === undefined) return
       const rates = this.#rateHistory.ratesOf(id)
       const oldestAgeMs = ages[i]
-      return {
+      rows.push({
         ...stats,
         ...(rates !== undefined && { rates }),
         ...(oldestAgeMs !== undefined && { oldestAgeMs }),
-      }
+      })
     })
+    return rows
   }
 
   async connections(query: Query): Promise<{ total: number; connections: ConnectionRow[] }> {

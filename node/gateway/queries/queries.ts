@@ -75,6 +75,8 @@ const LARGE_ANSWERS: readonly Query['what'][] = [
 const PAGE_BYTES_MAX = 1024 * 1024
 /** The most streams in a page, which bounds the time that it takes. */
 const PAGE_STREAMS_MAX = 1_000
+/** A page also ends before its rows describe more partitions than this, for the same reason. */
+const PAGE_PARTITIONS_MAX = 5_000
 /** The most consumers in one answer to the query `consumers`. */
 const CONSUMERS_MAX = 1_000
 /** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
@@ -439,6 +441,8 @@ interface Listed {
   readonly row: QueueStats | ExchangeRow | StreamInfo | readonly ConsumerGroupStats[]
   /** A lower bound of the row's encoded size. */
   readonly bytes: number
+  /** The number of partitions that the row describes. */
+  readonly partitions?: number
 }
 
 function isPaged({ what, after }: Query): boolean {
@@ -451,12 +455,16 @@ function isPaged({ what, after }: Query): boolean {
  */
 function listOf(listed: Iterable<Listed>, query: Query): unknown {
   const rows: Listed['row'][] = []
-  let total = 0
+  let [total, totalPartitions] = [0, 0]
   let next: string | undefined
-  for (const { name, row, bytes } of listed) {
+  for (const { name, row, bytes, partitions = 0 } of listed) {
     total += bytes
+    totalPartitions += partitions
     if (!isPaged(query) && total > ANSWER_BYTES_MAX) throw tooLong()
-    const isFull = total > PAGE_BYTES_MAX || (query.what === 'streams' && rows.length === PAGE_STREAMS_MAX)
+    const isFull =
+      total > PAGE_BYTES_MAX ||
+      totalPartitions > PAGE_PARTITIONS_MAX ||
+      (query.what === 'streams' && rows.length === PAGE_STREAMS_MAX)
     if (isPaged(query) && isFull && next !== undefined) return { rows, next }
     rows.push(row)
     next = name
@@ -471,7 +479,7 @@ function* queueRows(machine: Machine, permissions: QueryPermissions, after = '')
     let bytes = STATS_BYTES_MIN + name.length
     for (const binding of row.bindings) bytes += binding.length
     for (const source of row.boundTo ?? []) bytes += lengthOf(source)
-    yield { name, row, bytes }
+    yield { name, row, bytes, partitions: row.group?.offsets.length ?? 0 }
   }
 }
 
@@ -481,7 +489,7 @@ function* streamRows(machine: Machine, permissions: QueryPermissions, after = ''
     const row = machine.streams.info(name)!
     let bytes = STATS_BYTES_MIN + name.length + ROUTE_BYTES_MIN * row.partitions.length
     for (const binding of row.bindings) bytes += binding.length
-    yield { name, row, bytes }
+    yield { name, row, bytes, partitions: row.partitions.length }
   }
 }
 
@@ -502,11 +510,12 @@ function* exchangeRows(machine: Machine, permissions: QueryPermissions, after = 
 function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { name, after }: Query): Iterable<Listed> {
   for (const all of machine.consumerGroups.stats(after, name || undefined)) {
     const row = all.filter(({ group, stream }) => permissions.seesOffsets(group, stream))
-    let bytes = 0
+    let [bytes, partitions] = [0, 0]
     for (const { group, stream, offsets } of row) {
       bytes += STATS_BYTES_MIN + group.length + stream.length + ROUTE_BYTES_MIN * offsets.length
+      partitions += offsets.length
     }
-    if (row.length > 0) yield { name: row[0]!.group, row, bytes }
+    if (row.length > 0) yield { name: row[0]!.group, row, bytes, partitions }
   }
 }
 

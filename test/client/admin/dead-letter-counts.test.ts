@@ -7,7 +7,8 @@ it('finds dead letters in a cluster with more queues than one answer can list', 
   const client = await mesh.connect()
   const queues = Array.from({ length: 9_000 }, (_, i) => client.queue(`${'q'.repeat(245)}${i}`))
   await Promise.all(queues.map((queue) => queue.declare()))
-  await expect(client.admin.queues()).rejects.toMatchObject({ code: 'LimitExceeded' })
+  // The list also has the default dead-letter queue.
+  expect(await client.admin.queues()).toHaveLength(queues.length + 1)
   // These fill the first page of the longest queues.
   await Promise.all(queues.slice(0, 500).flatMap((queue) => [queue.send(1), queue.send(2)]))
   const jobs = client.queue('jobs')

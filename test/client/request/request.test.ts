@@ -195,11 +195,11 @@ describe('a query', () => {
     await clock.settle()
     expect(node.queries.map(({ id: _, ...rest }) => rest)).toEqual([
       { what: 'queue', name: 'q', consistent: true },
-      { what: 'queues', consistent: false },
+      { what: 'queues', after: '', consistent: false },
       { what: 'cluster' },
     ])
-    for (const { id, what } of node.queries) node.socket.say(FrameKind.answer, { id, value: { what } })
-    expect(await Promise.all(asked)).toEqual([{ what: 'queue' }, { what: 'queues' }, { what: 'cluster' }])
+    for (const { id, what } of node.queries) node.socket.say(FrameKind.answer, { id, value: [what] })
+    expect(await Promise.all(asked)).toEqual([['queue'], ['queues'], ['cluster']])
   })
 
   it('fails with the error of the node, or with Timeout if the node says nothing', async () => {
