@@ -149,7 +149,7 @@ export const limits = {
    */
   charactersPerKey: 64,
   keyCharactersExtra: 16_384,
-  /** The keys with a value in all compacted streams, and the size of these values. */
+  /** Before machine version 6: the keys with a value in all compacted streams, and the size of these values. */
   compactedKeysMax: 2_000_000,
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** Characters of the settings that an adapter stores with a stream. */

@@ -22,7 +22,7 @@ import type { ReadSettings, Start } from './read-options.ts'
 const RETRY_MS = 250
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
-export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt'> {
+export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt' | 'deletionsFrom'> {
   /** The prefix of the cluster's message ids. */
   readonly idPrefix: string
   /** Identifies the stream among those of all clusters. It is the first part of the reader's positions. */
@@ -71,6 +71,12 @@ export class PageSource {
     const isOldest = (number: number) =>
       start.kind === 'first' && (isSnapshot || resolved[number]! < partitions[number]!.next)
     const offsets = resolved.map((offset, number) => (isOldest(number) ? OLDEST_OFFSET : offset))
+    // A reader that does not resume has no values for the tombstones that were removed before it began.
+    const deletionsFrom = info.completeFrom?.map((from, number) =>
+      start.kind === 'time' || resolved[number]! <= (start.kind === 'offset' ? partitions[number]!.first : 0)
+        ? from
+        : 0,
+    )
     return {
       identity,
       idPrefix,
@@ -78,6 +84,7 @@ export class PageSource {
       offsets,
       resolved,
       ...(isSnapshot && { snapshotAt: ends.map(({ stable }) => stable) }),
+      ...(deletionsFrom && { deletionsFrom }),
       ...(!follow && { ends: ends.map(({ confirmedEnd }) => confirmedEnd) }),
     }
   }
@@ -93,13 +100,13 @@ export class PageSource {
   }
 
   async #fetch(
-    { identity, ends, snapshotAt, idPrefix }: Opening,
+    { identity, ends, snapshotAt, deletionsFrom, idPrefix }: Opening,
     offsets: readonly number[],
     keyEnd?: number,
   ): Promise<StreamPage> {
     const { key, prefix } = this.#read
     const waitMs = Math.floor(this.#settings.requestTimeoutMs / 2)
-    const cursor = { identity, offsets, waitMs, ...defined({ ends, snapshotAt, key, prefix, keyEnd }) }
+    const cursor = { identity, offsets, waitMs, ...defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd }) }
     const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
       // The node may be so far behind that it does not know the stream yet, so repeat the read as a linearizable one.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error

@@ -12,8 +12,6 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   partitions: 'Partitions',
   diskBytes: 'Bytes on disk',
   streamBindings: 'Bindings of streams',
-  compactedKeys: 'Keys in compacted topics',
-  compactedBytes: 'Bytes in compacted topics',
   redisKeys: 'Redis keys',
   redisBytes: 'Bytes of Redis values',
   redisGroups: 'Redis groups',

@@ -286,6 +286,14 @@ function addStorage(registry: Registry, storage: StorageMetrics): void {
   const repaired = 'Missing log entries that this node restored from a peer'
   addCounter(registry, 'meshmq_bodies_repaired_total', repaired, storage.repairedBodiesTotal)
   addStreamPages(registry, storage.streamPages)
+  const { passes, uncleanable } = storage.cleaner
+  addCounter(registry, 'meshmq_cleaner_passes_total', 'Passes over compacted partitions that this node led', passes)
+  addGauge(
+    registry,
+    'meshmq_cleaner_uncleanable_partitions',
+    'Compacted partitions whose last pass failed',
+    uncleanable,
+  )
   addGauge(registry, 'meshmq_disk_full', '1 while publishes are refused for lack of space', Number(storage.diskFull))
   if (diskFreeBytes !== undefined) addGauge(registry, 'meshmq_disk_free_bytes', 'Free space of the disk', diskFreeBytes)
 }

@@ -294,6 +294,8 @@ export interface StorageMetrics {
    * member has (`lost`), and the number of pages that were restored from a peer (`repaired`).
    */
   readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
+  /** The passes over compacted partitions that this node has finished as the leader, and the partitions that it cannot clean. */
+  readonly cleaner: Readonly<Record<'passes' | 'uncleanable', number>>
   /** Undefined until the free space is known. */
   readonly diskFreeBytes: number | undefined
   readonly diskFull: boolean

@@ -9,12 +9,11 @@ import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark 
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { isSegmentName, Machine, PAGE_BYTES, type Seal, type StreamSegment } from '../machine/index.ts'
+import { isSegmentName, Machine, type Rewrite, type Seal, type StreamSegment } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
-import { checkPages, type PageRange, rangesOf } from '../streams/page.ts'
-import { sealPages } from '../streams/seal-pages.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
-import { Part, RECORD_PAGES_MAX } from './part.ts'
+import { Part } from './part.ts'
+import { ReplayedPages } from './replayed-pages.ts'
 
 /** Bytes of entries that are read at a time. */
 const READ_BYTES = 4 * 1024 * 1024
@@ -28,7 +27,7 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
 /** Yields the bytes of the backup. Entries and pages that the storage has lost are left out. */
 export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenerator<Uint8Array, void> {
   const { dataDir, group, release, storage, wallNow } = options
-  const { machine, mark, seals } = await replay(options)
+  const { machine, mark, writes } = await replay(options)
   if (mark === undefined) {
     const why = "the node has never joined a cluster, or has lost its data (see 'meshmq repair')"
     throw new MeshError('Precondition', `${dataDir} has nothing to back up: ${why}`)
@@ -48,13 +47,19 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield encodeHead(machine.streams.totals.segments > 0)
   yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
-  for await (const range of pagesOf(options, machine, seals)) {
+  const log = storage.wal.group(group)
+  const entries = {
+    entry: () => undefined,
+    appliedIndex: () => machine.appliedIndex,
+    readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
+  }
+  const pages = new ReplayedPages({ clock: options.clock, entries, files: storage.streams }, writes)
+  for await (const range of pages.of(machine.streams.segments())) {
     part.addPages(range)
     yield* flush()
   }
   const references = checkpoint.references()
   const cutter = entryCutter([references])
-  const log = storage.wal.group(group)
   for (let held = await log.readHeld(0, READ_BYTES); held.length > 0; ) {
     for (const entry of held) {
       if (references.has(entry.index)) yield* add(RecordType.entry, encodeEntryBody(cutter?.cut(entry) ?? entry))
@@ -65,46 +70,12 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield part.bytes
 }
 
-/**
- * Yields the pages of all segments. The pages that the node's checkpoint covers are read from the segment files. Later
- * pages are rebuilt from the log, or read from the files if their messages are missing from the log.
- */
-async function* pagesOf(
-  options: StoppedNodeOptions,
-  machine: Machine,
-  all: readonly Seal[],
-): AsyncGenerator<PageRange> {
-  const { clock, group, storage } = options
-  const inFiles = new Map(machine.streams.segments().map(({ name, pages }) => [name, pages]))
-  const seals = all.filter(({ segment }) => inFiles.has(segment.name))
-  for (const { before } of seals.toReversed()) inFiles.set(before.name, before.pages)
-  async function* fromFile(name: string, first: number, end: number): AsyncGenerator<PageRange> {
-    for (let page = first; page < end; page += RECORD_PAGES_MAX) {
-      const count = Math.min(RECORD_PAGES_MAX, end - page)
-      const bytes = await storage.streams.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
-      yield* rangesOf(name, page, bytes, checkPages(name, page, count, bytes))
-    }
-  }
-  for (const [name, pages] of inFiles) yield* fromFile(name, 0, pages)
-  const log = storage.wal.group(group)
-  const entries = {
-    entry: () => undefined,
-    appliedIndex: () => machine.appliedIndex,
-    readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
-  }
-  // Another node may have the messages that are missing on this one, so the backup must not mark them as lost.
-  for await (const range of sealPages(seals, { clock, entries, files: storage.streams, isAlone: () => false })) {
-    if (range.bytes === undefined) yield* fromFile(range.name, range.page, range.page + range.count)
-    else yield range
-  }
-}
-
 /** Returns the names of the segment files that neither the node's checkpoint nor its log needs. */
 export async function unusedSegments(source: ReplaySource): Promise<string[]> {
   const names = (await source.storage.streams.names()).filter(isSegmentName)
   if (names.length === 0) return []
-  const { checkpointed, seals } = await replay(source)
-  const needed = new Set([...checkpointed, ...seals.map(({ segment }) => segment)].map(({ name }) => name))
+  const { checkpointed, writes } = await replay(source)
+  const needed = new Set([...checkpointed, ...writes.map(({ segment }) => segment)].map(({ name }) => name))
   return names.filter((name) => !needed.has(name))
 }
 
@@ -115,10 +86,10 @@ interface Replay {
   /** The index, term and membership of the state after the replay. Undefined if the node knows no membership. */
   readonly mark: SnapshotMark | undefined
   /**
-   * The stream segments that the node's checkpoint refers to. `seals` has the seals from the log after the checkpoint.
+   * The stream segments that the node's checkpoint refers to. `writes` come from the log after the checkpoint.
    */
   readonly checkpointed: readonly StreamSegment[]
-  readonly seals: readonly Seal[]
+  readonly writes: readonly (Seal | Rewrite)[]
 }
 
 async function replay({ group, storage }: ReplaySource): Promise<Replay> {
@@ -126,7 +97,7 @@ async function replay({ group, storage }: ReplaySource): Promise<Replay> {
   const recovered = await readCheckpoint(storage.checkpoints)
   let { index, term } = recovered?.mark ?? { index: 0, term: 0 }
   let membership: Entry | undefined
-  const seals: Seal[] = []
+  const writes: (Seal | Rewrite)[] = []
   const applyMembership = (entry: Entry) => {
     membership = entry
     const { machineVersion } = decodeMembership(entry.data)
@@ -145,11 +116,11 @@ async function replay({ group, storage }: ReplaySource): Promise<Replay> {
   ) {
     for (const entry of read) {
       const effects = entry.type === EntryType.command ? machine.apply(entry.index, entry.term, entry.data) : []
-      for (const effect of effects) if (effect.type === 'seal') seals.push(effect)
+      for (const effect of effects) if (effect.type === 'seal' || effect.type === 'rewrite') writes.push(effect)
       if (entry.type === EntryType.membership) applyMembership(entry)
       index = entry.index
       term = entry.term
     }
   }
-  return { machine, mark: membership && { index, term, membership }, checkpointed, seals }
+  return { machine, mark: membership && { index, term, membership }, checkpointed, writes }
 }

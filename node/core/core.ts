@@ -36,6 +36,7 @@ import { Broadcasts } from '../requests/broadcast/broadcasts.ts'
 import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
 import { Backfiller } from '../streams/backfiller.ts'
+import { Cleaner } from '../streams/cleaning/cleaner.ts'
 import { StreamSegments } from '../streams/segments.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
@@ -53,6 +54,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
   readonly backfiller: Backfiller
+  readonly cleaner: Cleaner
   readonly #bodies: BodyReader
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
@@ -100,6 +102,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.segments = this.#makeSegments()
     this.backfiller = this.#makeBackfiller()
     this.checkpointing = this.#makeCheckpointing()
+    this.cleaner = this.#makeCleaner()
     this.#bodies = new BodyReader(this.checkpointing.entries, this.#onFatal)
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
@@ -192,6 +195,25 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       machine,
       copies: new DeadLetterCopies(this.#options.clock, () => this.#bodies),
       reader: this.segments.reader,
+      space: this.space,
+      propose: (frame) => proposer.gather(frame),
+      onFatal: this.#onFatal,
+    })
+  }
+
+  #makeCleaner(): Cleaner {
+    const { clock, config, random } = this.#options
+    const { machine, proposer } = this.replica
+    return new Cleaner({
+      clock,
+      random,
+      logger: config.logger,
+      group: GROUP.id,
+      machine,
+      timeMs: () => proposer.timeMs ?? machine.timeMs,
+      entries: this.checkpointing.entries,
+      reader: this.segments.reader,
+      reach: (segment) => this.segments.reach(segment),
       space: this.space,
       propose: (frame) => proposer.gather(frame),
       onFatal: this.#onFatal,
@@ -333,6 +355,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       space: this.space,
       checkpointing: this.checkpointing,
       segments: this.segments,
+      cleaner: this.cleaner,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,

@@ -34,6 +34,7 @@ import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Wal } from '../storage/wal.ts'
+import type { Cleaner } from '../streams/cleaning/cleaner.ts'
 import type { StreamSegments } from '../streams/segments.ts'
 
 /**
@@ -60,6 +61,7 @@ export interface StatusReporterOptions {
   readonly space: FreeSpace
   readonly checkpointing: Checkpointing
   readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
+  readonly cleaner: Pick<Cleaner, 'counts'>
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
@@ -155,6 +157,8 @@ export class StatusReporter implements AdminSource, StatusReport {
     if (this.#options.segments.pages.isOutOfSpace) {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }
+    const { uncleanable } = this.#options.cleaner.counts
+    if (uncleanable > 0) warnings.push(`${uncleanable} partitions of compacted topics cannot be cleaned: see the log`)
     if (this.#options.segments.hasWrongSizes) {
       warnings.push(
         'checkpoints are held back and the log grows: messages of a stream have another size than was counted',
@@ -286,6 +290,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         missingBodies,
         repairedBodiesTotal: repairedBodies,
         streamPages: this.#options.segments.pages.counts,
+        cleaner: this.#options.cleaner.counts,
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },

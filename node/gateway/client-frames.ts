@@ -109,7 +109,7 @@ function readRefs(value: unknown): MessageRef[] {
 }
 
 function readCursor(value: unknown): StreamCursor {
-  const { identity, offsets, ends, waitMs, key, prefix, keyEnd, snapshotAt } = (value ?? {}) as Readonly<
+  const { identity, offsets, ends, waitMs, key, prefix, keyEnd, snapshotAt, deletionsFrom } = (value ?? {}) as Readonly<
     Record<string, unknown>
   >
   const isOffset = (offset: unknown) => offset === OLDEST_OFFSET || isCount(offset)
@@ -128,6 +128,7 @@ function readCursor(value: unknown): StreamCursor {
     ...(typeof prefix === 'string' && { prefix }),
     ...(isCount(keyEnd) && { keyEnd }),
     ...(isList(snapshotAt) && { snapshotAt }),
+    ...(isList(deletionsFrom) && { deletionsFrom }),
   }
 }
 

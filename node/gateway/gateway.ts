@@ -261,6 +261,7 @@ export class Gateway implements ClientEffects {
       case 'consumerGroupChanged':
       case 'scheduleChanged':
       case 'seal':
+      case 'rewrite':
       case 'backfillDue':
         return
       case 'streamChanged':

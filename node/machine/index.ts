@@ -2,6 +2,7 @@
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
 export type { DeadLetterRecord, ErrorLocation } from './backlog/message-metadata.ts'
 export { byOrder } from './backlog/order-key.ts'
+export { MESSAGE_OVERHEAD_BYTES } from './base/charge.ts'
 export { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from './base/constants.ts'
 export { IndexSet } from './base/index-set.ts'
 export { normalizeRanges, type Range } from './base/ranges.ts'
@@ -10,11 +11,13 @@ export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,
   ID_BYTES,
+  isPlaceholder,
   isSegmentName,
   MESSAGE_HEADER_BYTES,
   PAGE_BYTES,
   PAGE_HEADER_BYTES,
   PREVIOUS_BYTES,
+  pagesFor,
   RECORD_HEADER_BYTES,
   type StreamSegment,
 } from './base/segment.ts'
@@ -24,6 +27,13 @@ export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
 export { DEAD_LETTERS } from './delivery/dead-letters.ts'
 export type { DryRun } from './dry-run.ts'
 export { encodeBackfillFrame } from './entry/backfill-frame.ts'
+export {
+  type CleanerStep,
+  MIGRATED_ROWS_MAX,
+  REWRITE_SOURCES_MAX,
+  type RewrittenSize,
+  type RowDetails,
+} from './entry/cleaner-command.ts'
 export { compactEntry } from './entry/compact-entry.ts'
 export {
   encodeEntry,
@@ -56,14 +66,15 @@ export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
 export type { QueueView } from './queries/queue-view.ts'
 export type { QueuedCopy, UnreadCopy, UnreadView } from './queries/queued-messages.ts'
 export type { QueueStats, QueueStatsWithoutBindings, SessionInfo } from './queries/stats.ts'
+export type { CleaningView } from './queries/streams/cleaning.ts'
 export type { PlannedRange, ReadPlan, SealedRange } from './queries/streams/streams.ts'
-export type { Attachment, Effect, Seal } from './state/effect.ts'
+export type { Attachment, Effect, Rewrite, Seal } from './state/effect.ts'
 export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, type Schedule } from './state/schedules.ts'
 export type { Listener } from './state/state.ts'
 export { matchesAny } from './stream/cursor.ts'
 export type { Envelope } from './stream/envelope.ts'
-export { envelopeDestination, idAt, recordBytesOf } from './stream/envelope.ts'
+export { envelopeDestination, envelopeOf, idAt, recordBytesOf } from './stream/envelope.ts'
 export { isInSpans, spanAround } from './stream/spans.ts'
 export { isMarker, type StreamRange, type TimeField } from './stream/tail.ts'
 export type { StreamGroupsView, StreamsView } from './views/streams.ts'

@@ -16,8 +16,6 @@ const counters: Readonly<Record<LimitName, (state: State) => number>> = {
   streamBindings: ({ streamBindings }) => streamBindings.size,
   storeKeys: ({ usage }) => usage.cluster.keys,
   storeBytes: ({ usage }) => usage.cluster.storeBytes,
-  compactedKeys: ({ streamTotals }) => streamTotals.compactedValues,
-  compactedBytes: ({ streamTotals }) => streamTotals.compactedValueBytes,
   dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids,
   ...protocolUsage,
 }

@@ -23,6 +23,7 @@ import { recordExistingDefaults } from './commands/defaults.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
+import { beginMigration } from './delivery/migration.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
@@ -134,6 +135,7 @@ export class Machine {
     state.machineVersion = version
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
+    if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

@@ -29,9 +29,15 @@ const HASH_PREFIX = 'sha256:'
  * A precomputed start of a message's encoded properties, for records that have no headers and whose key is a valid
  * string or null. Only the flags and the timestamp follow it.
  */
-export const PROPERTIES_START = Buffer.from(
+const PROPERTIES_START = Buffer.from(
   encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
 )
+/**
+ * Offsets in the encoded properties of a Kafka message: that of their number of fields, and (`NAME_END`) the end of the
+ * field name `kafka`. They serve to recognize such a message without decoding it.
+ */
+const FIELD_COUNT_AT = 2
+export const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 
 /**
  * Encodes a record as a message into `out`, and returns the message's key. Throws DecodeError for malformed headers.
@@ -63,7 +69,21 @@ export function writeMessage(out: ByteWriter, record: ProducedRecord): string | 
     writeHeader(out.bytes, at, tag, value.length)
     out.put(value)
   }
-  return keyBytes === undefined ? text : HASH_PREFIX + createHash('sha256').update(keyBytes).digest('base64url')
+  return keyBytes === undefined ? text : messageKeyOf(keyBytes)
+}
+
+/** Returns the key of the message for a record with this key. */
+export function messageKeyOf(key: Buffer): string {
+  return textOf(key) ?? HASH_PREFIX + createHash('sha256').update(key).digest('base64url')
+}
+
+/** Whether the message begins like those that `writeMessage` writes. */
+export function isKafkaMessage(message: Uint8Array): boolean {
+  if ((message[0]! & HAS_PROPERTIES) === 0) return false
+  for (let i = 0; i < NAME_END; i++) {
+    if (message[PROPERTIES_AT + i] !== PROPERTIES_START[i] && i !== FIELD_COUNT_AT) return false
+  }
+  return true
 }
 
 /** Returns the record's key as a string, or undefined if it cannot be used unchanged as the key of a message. */

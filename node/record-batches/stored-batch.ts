@@ -8,7 +8,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { decompress } from './compression.ts'
-import { BATCH_HEADER_BYTES, codecOf, Field, readRecord } from './format.ts'
+import { BATCH_HEADER_BYTES, codecOf, Field, type ProducedRecord, readRecord } from './format.ts'
 import { MESSAGE_BYTES, writeMessage } from './message.ts'
 
 /** The most bytes that the cache of decoded batches holds. Readers usually take a batch in several small reads. */
@@ -53,6 +53,32 @@ export class DecodedBatch {
 
   isOf(stored: Uint8Array): boolean {
     return this.#batch.equals(stored)
+  }
+
+  /** The number of records. A batch that the cleaner has rewritten has more offsets than records. */
+  get count(): number {
+    return this.#starts.length
+  }
+
+  /** Returns the distance of this record's offset from the batch's first offset. */
+  offsetDelta(number: number): number {
+    const from = this.#records
+    from.at = this.#starts[number]!
+    // The record's size, attributes and timestamp come first.
+    from.varint()
+    from.skip(1)
+    from.varint()
+    return from.varint()
+  }
+
+  record(number: number): ProducedRecord {
+    this.#records.at = this.#starts[number]!
+    return readRecord(this.#records, this.#firstTimestampMs, false)
+  }
+
+  /** Returns the encoded records from the number `first` up to `end`. */
+  encoded(first: number, end: number): Buffer {
+    return this.#records.bytes.subarray(this.#starts[first], this.#starts[end])
   }
 
   /** Converts the record with this number to a message, which has bytes of its own. */

@@ -3,7 +3,7 @@
  * so it receives the whole node (`NodeCore`) and accesses them only after it has started.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
-import type { Effect, Seal } from '../machine/index.ts'
+import type { Effect, Rewrite, Seal } from '../machine/index.ts'
 
 export interface ReplicaNode {
   readonly gateway: ClientEffects
@@ -11,6 +11,8 @@ export interface ReplicaNode {
   readonly checkpointing: CheckpointKeeper
   readonly segments: SealWriter
   readonly backfiller: GroupBackfiller
+  /** Cleans compacted streams while this node leads. */
+  readonly cleaner: Pick<GroupBackfiller, 'start' | 'stop' | 'check'>
   readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
@@ -54,6 +56,7 @@ export interface CheckpointKeeper {
 /** `Segments`: writes the sealed messages of streams to segment files. */
 export interface SealWriter {
   seal(seal: Seal): void
+  rewrite(rewrite: Rewrite): void
   /**
    * True while so many seals wait for the disk that no further entry may be applied. The implementation calls
    * `RaftDriver.resume` when it has caught up.

@@ -211,6 +211,11 @@ export class Proposer implements FrameInbox {
     })
   }
 
+  /** The present machine time. Undefined unless this node leads. */
+  get timeMs(): number | undefined {
+    return this.#timeBase && this.#timeMs(this.#timeBase)
+  }
+
   #timeMs(base: TimeBase): number {
     return base.timeMs + (this.#options.clock.now() - base.sinceMs)
   }

@@ -177,6 +177,7 @@ export class Replica implements StateMachine {
       this.proposer.checkClock()
       this.#schedules.check()
       this.#node.backfiller.check()
+      this.#node.cleaner.check()
       this.driver.shrinkCache()
     })
   }
@@ -280,6 +281,7 @@ export class Replica implements StateMachine {
     this.coordinator.stop()
     this.#schedules.stop()
     this.#node.backfiller.stop()
+    this.#node.cleaner.stop()
     this.proposer.end()
     this.driver.stop()
   }
@@ -380,7 +382,7 @@ export class Replica implements StateMachine {
       this.#watchTimers()
       this.#failureDetector.start()
     } else if (!change.established) this.#failureDetector.stop()
-    for (const task of [this.#schedules, this.#node.backfiller]) {
+    for (const task of [this.#schedules, this.#node.backfiller, this.#node.cleaner]) {
       if (change.role !== 'leader' || !change.established) task.stop()
       else if (!previous.established) task.start()
     }
@@ -409,6 +411,7 @@ export class Replica implements StateMachine {
     gateway.perform(effect)
     requests.perform(effect)
     if (effect.type === 'seal') this.#node.segments.seal(effect)
+    if (effect.type === 'rewrite') this.#node.segments.rewrite(effect)
     if (effect.type === 'backfillDue') this.#node.backfiller.wake(effect.queue)
     if (effect.type === 'consumerGroupChanged') this.coordinator.wake(effect.group)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()

@@ -2,7 +2,7 @@
 import { limits } from '../../wire/limits.ts'
 import { decodedBytesOf, isInSpans, type SealedRange, type StreamSegment, spanAround } from '../machine/index.ts'
 import { decodeBatch } from '../record-batches/stored-batch.ts'
-import type { StoredRange } from './record.ts'
+import { gapBetween, type StoredRange } from './record.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
 export interface DecodedRead {
@@ -49,13 +49,22 @@ function decodeRanges(
     if (range.batch === undefined || keepsBatch?.(range) === true) {
       ranges.push(range)
       bytes += range.batch?.length ?? range.messages!.reduce((sum, { length }) => sum + length, 0)
-      count += range.batch === undefined ? range.count : 1
+      count += range.batch === undefined && !range.isMarker ? range.count : 1
       continue
     }
     const batch = decodeBatch(range.batch)
     let last: OpenRange | undefined
-    for (let i = Math.max(0, offset - range.offset); i < range.count && !isFull(); i++) {
-      const { message, key } = batch.message(i)
+    let next = Math.max(0, offset - range.offset)
+    const removed = range.count - batch.count
+    for (let number = Math.max(0, next - removed); number < batch.count && !isFull(); number++) {
+      const i = removed === 0 ? number : batch.offsetDelta(number)
+      if (i < next) continue
+      if (i > next) {
+        ranges.push(gapBetween(range.offset + next, range.offset + i, range))
+        last = undefined
+      }
+      next = i + 1
+      const { message, key } = batch.message(number)
       if (last === undefined || last.envelope.key !== key || last.count === limits.frameMessagesMax) {
         last = emptyRangeAt(range, i, key)
         ranges.push(last)

@@ -162,15 +162,23 @@ export class PageStore {
   }
 
   /**
-   * Copies pages from other members while a checkpoint is installed. Resolves with true if each page is now synced on
-   * this node or is lost.
+   * Copies pages from other members for an install or a rewrite. Resolves with true if each page is now synced on
+   * this node or, if the caller `acceptsLoss`, is lost.
    */
-  async copy(segment: StreamSegment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
+  async copy(
+    segment: StreamSegment,
+    page: number,
+    count: number,
+    others: readonly string[],
+    signal: AbortSignal,
+    acceptsLoss = true,
+  ) {
     const { name } = segment
     this.markWritten(name, 0)
     const pages = await this.#fetch(segment, page, await this.#readHere(name, page, count), others, signal)
     // Pages that were already in the file are written again, because a process that crashed may not have synced them.
     if (!(await this.#write(rangesOf(name, page, pages.bytes, pages.isIntact)))) return false
+    if (!acceptsLoss) return !pages.isIntact.includes(false)
     if (pages.isFinal) this.#noteLoss(name, page, pages)
     return pages.isFinal
   }

@@ -9,6 +9,9 @@
  *        | u32[count] size of each message | messages
  *
  * The record of a stored batch has `u32 decoded size | the Kafka record batch` in place of the sizes and the messages.
+ *
+ * Compaction leaves offsets between records, and within stored batches, that have no message. A marker with a count of
+ * 0 ends such a gap where no other record does.
  */
 import { viewOf } from '../../wire/frame.ts'
 import type { PublishFrame } from '../../wire/frames/publish.ts'
@@ -36,6 +39,7 @@ const IS_MARKER = 32
 const HAS_ID = 64
 const IS_STORED_BATCH = 128
 
+const NO_ENVELOPE: Envelope = { topic: '', exchange: undefined, key: undefined, priority: undefined }
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
@@ -64,10 +68,61 @@ export interface StoredRange extends Origin {
   readonly messages: readonly Uint8Array[] | undefined
   /** Set if the record holds a stored batch. `messages` is then empty, and `readDecoded` supplies them. */
   readonly batch?: Uint8Array | undefined
+  /** The approximate size of the messages of `batch`. */
+  readonly decodedBytes?: number | undefined
 }
 
 /** Encodes the part of a record that precedes its messages. Without `logged`, the record gets the flag "lost". */
 export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | undefined): Uint8Array {
+  if (range.envelope.isGap) return encodeGapEnd(range.offset + range.count, range)
+  const kind = isMarker(range) ? IS_MARKER : logged ? 0 : IS_LOST
+  return encodeHead(range, kind, logged, (i) => logged?.frame.size(logged.row + i) ?? 0)
+}
+
+/** Encodes the record that ends a gap before `offset`. */
+export function encodeGapEnd(offset: number, times: Pick<StoredRange, 'wallMs' | 'timestampMs'>): Uint8Array {
+  return encodeHead({ ...gapBetween(offset, offset, times), bytes: 0 }, IS_MARKER, undefined, () => 0)
+}
+
+/** Encodes a record that was read from a segment, and may have lost some of its messages since. */
+export function encodeRecord(range: StoredRange): Uint8Array[] {
+  const { offset, count, wallMs, timestampMs, previous, decodedBytes, batch } = range
+  const parts = batch === undefined ? range.messages! : [batch]
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+  const envelope = batch === undefined ? range.envelope : { ...range.envelope, decodedBytes }
+  return [
+    encodeHead({ offset, count, wallMs, timestampMs, previous, bytes, envelope }, 0, range, (i) => parts[i]!.length),
+    ...parts,
+  ]
+}
+
+/** Returns a range for offsets whose messages compaction has removed. Readers pass over it like a marker. */
+export function gapBetween(
+  offset: number,
+  end: number,
+  { wallMs, timestampMs }: Pick<StoredRange, 'wallMs' | 'timestampMs'>,
+): StoredRange {
+  return {
+    offset,
+    count: end - offset,
+    session: 0,
+    sequence: 0,
+    publishedMs: 0,
+    wallMs,
+    timestampMs,
+    isMarker: true,
+    envelope: NO_ENVELOPE,
+    previous: undefined,
+    messages: [],
+  }
+}
+
+function encodeHead(
+  range: Omit<StreamRange, 'index' | 'position' | 'timeMs'>,
+  kind: number,
+  origin: Origin | undefined,
+  sizeOf: (i: number) => number,
+): Uint8Array {
   const { topic, exchange, key, priority, idBase, decodedBytes } = range.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
   const textsEnd = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
@@ -82,15 +137,15 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
     flag(exchange, HAS_EXCHANGE) +
     flag(key, HAS_KEY) +
     flag(priority, HAS_PRIORITY) +
-    (isMarker(range) ? IS_MARKER : logged ? 0 : IS_LOST) +
+    kind +
     flag(range.previous, HAS_PREVIOUS) +
     flag(idBase, HAS_ID) +
     flag(decodedBytes, IS_STORED_BATCH)
   head[7] = priority ?? 0
   head.writeDoubleLE(range.offset, 8)
-  head.writeDoubleLE(logged?.session ?? 0, 16)
-  head.writeDoubleLE(logged?.sequence ?? 0, 24)
-  head.writeDoubleLE(logged?.publishedMs ?? 0, 32)
+  head.writeDoubleLE(origin?.session ?? 0, 16)
+  head.writeDoubleLE(origin?.sequence ?? 0, 24)
+  head.writeDoubleLE(origin?.publishedMs ?? 0, 32)
   head.writeDoubleLE(range.wallMs, 40)
   head.writeDoubleLE(range.timestampMs, 48)
   for (let i = 0, at = RECORD_HEADER_BYTES; i < texts.length; at += texts[i++]!.length) {
@@ -108,7 +163,7 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
     return head
   }
   for (let i = 0; i < range.count; i++) {
-    head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
+    head.writeUInt32LE(sizeOf(i), sizesAt + MESSAGE_HEADER_BYTES * i)
   }
   return head
 }
@@ -195,6 +250,7 @@ export class RecordReader {
       previous,
       messages: flags & IS_LOST ? undefined : messages,
       batch,
+      decodedBytes: batch && view.getUint32(at, true),
     }
   }
 

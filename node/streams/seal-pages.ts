@@ -156,7 +156,7 @@ class SealJob {
 }
 
 /** Finds the messages of ranges in the log. Caches the entries that were read, and the frame that was parsed last. */
-class LogWindow {
+export class LogWindow {
   readonly #bodies: BodyReader
   #fail: (error: unknown) => void = () => {}
   /** The log entry that is being sealed. `entry` is undefined if this node has lost it. */
@@ -182,13 +182,13 @@ class LogWindow {
     return isMarker({ index }) || index === this.#wanted?.index || this.#bodies.get(index) !== undefined
   }
 
-  find(range: StreamRange): LoggedMessages | undefined {
+  find(range: Pick<StreamRange, 'index' | 'position' | 'count'>): LoggedMessages | undefined {
     const entry = range.index === this.#wanted?.index ? this.#wanted.entry : this.#bodies.get(range.index)
     return entry && this.findIn(entry, range)
   }
 
   /** Locates the range's messages in this copy of a log entry. Returns undefined if any of them is missing from it. */
-  findIn(entry: Entry, { position, count }: StreamRange): LoggedMessages | undefined {
+  findIn(entry: Entry, { position, count }: Pick<StreamRange, 'position' | 'count'>): LoggedMessages | undefined {
     const [number, first] = [positionFrame(position), positionMessage(position)]
     if (this.#last?.entry !== entry || this.#last.frame?.number !== number) {
       const view = viewOf(entry.data)

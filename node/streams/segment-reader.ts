@@ -5,7 +5,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { StreamSegment, TimeField } from '../machine/index.ts'
 import { joinPayloads, PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
-import { RecordReader, type StoredRange } from './record.ts'
+import { gapBetween, RecordReader, type StoredRange } from './record.ts'
 
 /**
  * For this many readers of streams, the page at which the next read continues is cached, which saves a binary search.
@@ -69,7 +69,7 @@ export class SegmentReader {
 
   /**
    * Reads ranges, beginning with the range that contains `offset`, until they have `bytesMax` bytes or `countMax`
-   * messages.
+   * messages. The offsets that compaction has left without a record are returned as markers.
    */
   async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
@@ -126,7 +126,7 @@ export class SegmentReader {
       const records = recordsIn(pages, payloads)
       while (records.missingBytes === 0 && records.next <= offset) records.skip()
       if (records.missingBytes === 0)
-        return this.#collectRanges(segment, records, bytesMax, countMax, { first, pages, buffer: payloads })
+        return this.#collectRanges(segment, records, offset, bytesMax, countMax, { first, pages, buffer: payloads })
       if (!isFinal) throw unavailable(segment)
       if (isIntact.includes(false)) break
       missingBytes = records.missingBytes
@@ -137,17 +137,19 @@ export class SegmentReader {
   #collectRanges(
     segment: StreamSegment,
     records: RecordReader,
+    from: number,
     bytesMax: number,
     countMax: number,
     { first, pages, buffer }: { readonly first: number; readonly pages: SegmentPage[]; readonly buffer: Uint8Array },
   ): SegmentRead {
     const ranges: StoredRange[] = []
-    let [next, bytes] = [0, 0]
+    let [next, bytes] = [from, 0]
     for (let count = 0; records.missingBytes === 0 && bytes < bytesMax && count < countMax; records.skip()) {
       const range = records.read()
       if (range.messages === undefined && ranges.length === 0) return { lostUntil: records.next }
       if (range.messages === undefined) break
-      ranges.push(range)
+      if (range.offset > next) ranges.push(gapBetween(next, range.offset, range))
+      if (range.count > 0) ranges.push(range)
       bytes += records.length
       count += range.count
       next = records.next

@@ -9,6 +9,7 @@
  *    state that names it. A full disk is an exception to this and to invariant 2 (`#reclaim`).
  * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
  *    which would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
+ * 5. The sources of a rewrite stay as long as a replay may need them, also on a full disk, unless their offsets are gone.
  */
 
 import { decodeMembership, type InstallOffer, type LogIndex, type Membership } from '../../raft/index.ts'
@@ -21,12 +22,14 @@ import {
   type Machine,
   PAGE_BYTES,
   RECORD_HEADER_BYTES,
+  type Rewrite,
   type Seal,
   type StreamRange,
   type StreamSegment,
 } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
 import type { SealWriter } from '../replica/ports.ts'
+import { Rewriter } from './cleaning/rewriter.ts'
 import { PageStore, type PageStoreOptions, PULLS_MAX } from './page-store.ts'
 import { type ScrubberOptions, scrub } from './scrubber.ts'
 import { Sealer, type SealerOptions } from './sealer.ts'
@@ -66,6 +69,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly reader: SegmentReader
   readonly #options: StreamSegmentsOptions
   readonly #sealer: Sealer
+  readonly #rewriter: Rewriter
+  /** The sources of rewrites whose files are not removed yet. */
+  #replaced: StreamSegment[] = []
   readonly #stop = new AbortController()
   /** The segments that checkpoints in progress refer to. Their files must not be removed meanwhile. */
   readonly #held = new Set<readonly StreamSegment[]>()
@@ -98,7 +104,17 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const [isAlone, onWrongSize] = [() => others().length === 0, this.#onWrongSize]
     const onLost = ({ segment }: Seal) => this.pages.markLostRanges(segment.name)
     this.#sealer = new Sealer({ ...options, pages: this.pages, others, isAlone, onWrongSize, onLost, onFatal })
-    this.reader = new SegmentReader(this.pages, (segment) => this.#sealer.reach(segment))
+    this.reader = new SegmentReader(this.pages, (segment) => this.reach(segment))
+    this.#rewriter = new Rewriter({
+      ...options,
+      pages: this.pages,
+      reader: this.reader,
+      others,
+      isCurrent: ({ name }) => machine.streams.segments().some((each) => each.name === name),
+      onWrongSize: (segment) =>
+        this.#onWrongSize({ before: { ...segment, pages: 0 } }, { index: segment.index, offset: segment.first }),
+      onFatal,
+    })
     this.#pages = machine.streams.totals.pages
     for (const { name, pages } of machine.streams.segments()) this.pages.markWritten(name, pages)
   }
@@ -110,7 +126,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     if (!this.#stop.signal.aborted) this.#options.onFatal(error)
   }
 
-  readonly #onWrongSize = ({ before: { name, pages } }: Seal, { index, offset }: StreamRange): void => {
+  readonly #onWrongSize = (
+    { before: { name, pages } }: Pick<Seal, 'before'>,
+    { index, offset }: Pick<StreamRange, 'index' | 'offset'>,
+  ): void => {
     if (this.#wrongSizes.has(name)) return
     this.#wrongSizes.set(name, pages)
     const what = 'messages of a stream have another size than was counted, which is a bug: checkpoints are held back'
@@ -124,7 +143,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * counted. A checkpoint would let the log drop messages that are in no segment file yet.
    */
   get holdsBackCheckpoints(): boolean {
-    return this.isStalled || this.hasWrongSizes
+    return this.isStalled || this.#rewriter.isStalled || this.hasWrongSizes
   }
 
   get hasWrongSizes(): boolean {
@@ -150,7 +169,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   get isBehind(): boolean {
-    return this.#sealer.isBehind
+    return this.#sealer.isBehind || this.#rewriter.isBehind
   }
 
   /** The disk space that is needed to seal all unsealed messages, before the log can release them. */
@@ -173,12 +192,26 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   stop(): void {
     this.#stop.abort()
     this.#sealer.stop()
+    this.#rewriter.stop()
     this.#stopSweeping?.()
   }
 
   seal(seal: Seal): void {
     this.#startUpkeep()
     this.#sealer.add(seal)
+  }
+
+  rewrite(rewrite: Rewrite): void {
+    this.#startUpkeep()
+    this.#replaced.push(...rewrite.sources)
+    // The next checkpoint frees the whole sources, and not only what the new file saves.
+    this.#pages += rewrite.segment.pages
+    this.#rewriter.add(rewrite)
+  }
+
+  /** Resolves when all pages of the segment are written or queued for repair. Rejects while they cannot be written. */
+  reach(segment: StreamSegment): Promise<void> {
+    return (this.#rewriter.isPending(segment.name) ? this.#rewriter : this.#sealer).reach(segment)
   }
 
   takeFreedBytes(): number {
@@ -190,7 +223,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   hold(): { isWritten(): boolean; release(): void } {
     const segments = this.#options.machine.streams.segments()
     this.#held.add(segments)
-    return { isWritten: this.#sealer.barrier(), release: () => void this.#held.delete(segments) }
+    const [isSealed, isRewritten] = [this.#sealer.barrier(), this.#rewriter.barrier()]
+    return { isWritten: () => isSealed() && isRewritten(), release: () => void this.#held.delete(segments) }
   }
 
   async stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void> {
@@ -221,6 +255,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   restored(): void {
     this.#sealer.clear()
+    this.#rewriter.clear()
+    this.#replaced = []
     this.#wrongSizes.clear()
     this.takeFreedBytes()
   }
@@ -234,7 +270,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
     const { files, isInstalling, machine } = this.#options
     // A node that is installing a checkpoint will never apply the seal itself, so its answer is final.
-    const isPending = this.#sealer.isPending(name, page + count) || this.#isHeldBack(name, page + count)
+    const isPending =
+      this.#sealer.isPending(name, page + count) ||
+      this.#rewriter.isPending(name) ||
+      this.#isHeldBack(name, page + count)
     const isFinal = isInstalling() || (machine.appliedIndex >= index && !isPending)
     const bytes = isSegmentName(name)
       ? await files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
@@ -316,11 +355,19 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * attempts.
    */
   async #reclaim(): Promise<boolean> {
-    const { backedUp, machine } = this.#options
+    const { backedUp } = this.#options
     if (this.#ahead !== undefined) await this.#list()
-    const unused = this.#namesOutside([this.#ahead ?? machine.streams.segments(), [...backedUp()], ...this.#held])
+    const unused = this.#namesOutside([this.#ahead ?? this.#withSources(), [...backedUp()], ...this.#held])
     await Promise.all(unused.map((name) => this.pages.remove(name)))
     return unused.length > 0
+  }
+
+  /** Returns the machine's segments, and the replaced ones from which a replay would write them (invariant 5). */
+  #withSources(): StreamSegment[] {
+    const segments = this.#options.machine.streams.segments()
+    const partitionOf = ({ name }: StreamSegment) => name.split('-', 2).join()
+    const rewritten = new Set(segments.filter(({ messages }) => messages !== undefined).map(partitionOf))
+    return [...segments, ...this.#replaced.filter((source) => rewritten.has(partitionOf(source)))]
   }
 
   /** Registers the segment files that previous boots have left on disk, so that unneeded ones can be removed. */
@@ -344,7 +391,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     await this.#list()
     if (this.#staged !== undefined && machine.appliedIndex >= this.#staged.index) this.#staged = undefined
     const needed = [machine.streams.segments(), [...pinned()], this.#staged?.segments ?? [], ...this.#held]
-    const unused = this.#namesOutside(needed).filter((name) => !this.#sealer.isPending(name, Infinity))
+    const unused = this.#namesOutside([...needed, this.#rewriter.segments]).filter(
+      (name) => !this.#sealer.isPending(name, Infinity),
+    )
     await Promise.all(unused.map((name) => this.pages.remove(name)))
+    this.#replaced = this.#replaced.filter(({ name }) => this.pages.has(name))
   }
 }

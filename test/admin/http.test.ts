@@ -123,6 +123,7 @@ class HandMadeSource implements AdminSource {
       installsTotal: 1,
       missingBodies: 0,
       streamPages: { missing: 0, lost: 0, repaired: 0 },
+      cleaner: { passes: 0, uncleanable: 0 },
       repairedBodiesTotal: 6,
       diskFreeBytes: 5_000,
       diskFull: false,

@@ -139,7 +139,7 @@ export const areas: readonly Area[] = [
   nodeArea('members', 'peers replica'),
   nodeArea('checkpointing', 'machine storage peers replica'),
   nodeArea('streams', 'machine record-batches storage peers replica checkpointing', {
-    packages: { node: ['node/streams/page.ts'] },
+    packages: { node: ['node/streams/page.ts', 'node/streams/cleaning'] },
   }),
   nodeArea('gateway', 'ws machine record-batches net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {

@@ -38,8 +38,6 @@ export const clusterLimits = {
   streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 520), byDefault: 20_000 },
   storeKeys: count('keys of all stores and of streams with keys', 'keysMax', 4_000_000, 330),
   storeBytes: bytes('values of all stores', () => limits.latestBytesMax),
-  compactedKeys: count('keys of all compacted Kafka topics', 'compactedKeysMax', 4_000_000, 330),
-  compactedBytes: bytes('values of all compacted Kafka topics', () => limits.compactedBytesMax),
   redisKeys: { ...count("Redis's strings and hashes", 'keysMax', 4_000_000, 330), fixed: () => defaults.maxKeys },
   redisBytes: bytes("values of Redis's strings and hashes", () => defaults.maxBytes),
   redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 500),

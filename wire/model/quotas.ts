@@ -20,10 +20,6 @@ export const quotaNouns = {
   diskBytes: 'bytes on disk',
   /** Bindings of the streams that the user has created. */
   streamBindings: 'bindings of streams',
-  /** Keys of compacted Kafka topics whose value the user has written. */
-  compactedKeys: 'keys in compacted topics',
-  /** The size of the values that the user has written to compacted Kafka topics. */
-  compactedBytes: 'bytes in compacted topics',
   /** Redis's strings and hashes that the user has written last. */
   redisKeys: 'Redis keys',
   /** The size of Redis's strings and hashes that the user has written last. */

@@ -76,7 +76,7 @@ export interface PartitionStats {
   /**
    * The number of messages that can be read, present only if it differs from the number of offsets: after single
    * messages were deleted, or with Kafka transactions. With the retention `'latest'` it is the number of keys that have
-   * a message.
+   * a message. In a compacted topic it includes the replaced messages and tombstones that are still stored.
    */
   readonly count?: number
 }
@@ -123,6 +123,8 @@ export interface StreamInfo {
   readonly maxBytes?: number
   /** Each partition keeps the last message of each key, as a compacted topic of Kafka does. */
   readonly isCompacted?: true
+  /** For each partition, the offset after the newest tombstone that the cleaner has removed. Absent if there is none. */
+  readonly completeFrom?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */
@@ -251,6 +253,8 @@ export interface StreamCursor {
    * only the messages that were current values at that point are read.
    */
   readonly snapshotAt?: readonly number[]
+  /** Only in a compacted stream: the offset in each partition below which the reader needs no tombstones. */
+  readonly deletionsFrom?: readonly number[]
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }

@@ -41,8 +41,6 @@ const quotaFlags = {
   partitions: ['--max-partitions', 'maxPartitions'],
   diskBytes: ['--max-disk-bytes', 'maxDiskBytes'],
   streamBindings: ['--max-stream-bindings', 'maxStreamBindings'],
-  compactedKeys: ['--max-compacted-keys', 'maxCompactedKeys'],
-  compactedBytes: ['--max-compacted-bytes', 'maxCompactedBytes'],
   redisKeys: ['--max-redis-keys', 'maxRedisKeys'],
   redisBytes: ['--max-redis-bytes', 'maxRedisBytes'],
   redisGroups: ['--max-redis-groups', 'maxRedisGroups'],

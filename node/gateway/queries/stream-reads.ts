@@ -22,6 +22,7 @@ import {
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { isCopiedWhenSent } from '../../net/frame-socket.ts'
+import { CompactedReads } from './compacted-reads.ts'
 import { readChain } from './key-chain.ts'
 import {
   messagesMissingError,
@@ -39,11 +40,13 @@ export class StreamReads {
   readonly #options: PartitionReaderOptions
   readonly #machine: Pick<Machine, 'streams'>
   readonly #reader: PartitionReader
+  readonly #compacted: CompactedReads
 
   constructor(options: PartitionReaderOptions, reader: PartitionReader) {
     this.#options = options
     this.#machine = options.replica.machine
     this.#reader = reader
+    this.#compacted = new CompactedReads(options, reader)
   }
 
   /** Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time. */
@@ -89,6 +92,8 @@ export class StreamReads {
 
   async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
     const { key } = cursor
+    if (this.#machine.streams.cleaning(name, 0) !== undefined)
+      return this.#compacted.read(name, cursor, () => this.#plan(name, cursor))
     if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
     const { offsets, gap = page.lost, searched, ranges } = page.plan

@@ -27,6 +27,7 @@ import { noteDisruption, protocolNodeCommands } from '../protocols.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
 import type { Span } from '../stream/spans.ts'
+import { cleanerCommands } from './cleaning.ts'
 
 /**
  * The handler of each command. The type makes the compiler reject a command of entry/node-command.ts that is missing
@@ -40,6 +41,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   advertise,
   nodeLost,
   topicsScanned,
+  ...cleanerCommands,
   ...protocolNodeCommands,
   // `advance` only moves machine time forward, which the entry's timestamp has done before its frames are applied.
   advance: () => {},

@@ -217,6 +217,8 @@ const firstVersions = {
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
   hasStoredBatches: 6,
+  /** Compacted streams keep their messages in segments, which a cleaner rewrites (ADR 50). */
+  cleansSegments: 6,
   /** Streams get dead letters, and `deadLetter` may name a stream. */
   deadLettersReachStreams: 6,
   /**

@@ -39,6 +39,8 @@ export interface StreamSegment {
   readonly bytes: number
   /** How many bytes the segment's stored batches gain when they are decoded. Undefined if they gain none. */
   readonly expansionBytes?: number
+  /** The number of messages, if compaction may have left offsets without one. Otherwise undefined. */
+  readonly messages?: number
   /** When the segment's first and last range were stored, in machine time and by the wall clock. */
   readonly firstMs: number
   readonly lastMs: number
@@ -59,6 +61,16 @@ export function decodedBytesOf({ bytes, expansionBytes = 0 }: StreamSegment): nu
  */
 export function segmentName(stream: number, partition: number, first: number, wallMs: number): string {
   return `${stream}-${partition}-${first}-${Math.max(0, Math.floor(wallMs))}.seg`
+}
+
+/** Returns the time in the name of a segment. */
+export function timeInName({ name }: StreamSegment): number {
+  return Number.parseInt(name.split('-')[3]!, 10)
+}
+
+/** Whether the segment has no file, and stands for the rows of a compacted partition that are not migrated yet. */
+export function isPlaceholder({ pages }: StreamSegment): boolean {
+  return pages === 0
 }
 
 export function isSegmentName(name: string): boolean {

@@ -117,6 +117,8 @@ export const Section = {
   streamConfigs: 110,
   compactedPartitions: 111,
   compactedMessages: 84,
+  cleaning: 85,
+  deleteHorizons: 86,
   /** The offsets of open and aborted transactions. */
   transactionSpans: 112,
   producerTimers: 113,

@@ -31,7 +31,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   }
   const problem = queueNameProblem(name) ?? (match === undefined ? undefined : matchProblem(match))
   if (problem !== undefined) return invalid(problem)
-  if (stream.compacted !== undefined)
+  if (stream.kind === 'store' || stream.kind === 'compacted')
     return precondition(`'${stream.name}' has the retention 'latest', and so no groups`)
   if (state.exchanges.virtualHosts.has(stream.name)) {
     return precondition(`the stream '${stream.name}' is in '/', but its group '${name}' would be in a virtual host`)

@@ -1,7 +1,7 @@
 /**
  * Writes to compacted streams and stores (both have the retention 'latest'), and drops the rows that they no longer
  * need. Each store has its own limits. Compacted streams share cluster-wide limits, and may also have a retention by
- * age and size.
+ * age and size. From machine version 6 on, only stores have rows (ADR 50).
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -173,12 +173,10 @@ function needlessRow(
   const { compactedRows, compactedBytes, compactedReplaced } = state.streamTotals
   const hasTooManyKeys =
     stream.kind === 'compacted'
-      ? compactedRows - compactedReplaced > raisedLimit(state, 'compactedKeys')
+      ? compactedRows - compactedReplaced > limits.compactedKeysMax
       : exceedsKeys(stream, compacted, 0)
   const isTooLarge =
-    stream.kind === 'compacted'
-      ? compactedBytes > raisedLimit(state, 'compactedBytes')
-      : compacted.bytes > stream.maxBytes
+    stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : compacted.bytes > stream.maxBytes
   if (hasTooMuchHistory(state, stream, compacted)) return replaced ?? tombstone
   if (replaced !== undefined) {
     const hasTooMany =

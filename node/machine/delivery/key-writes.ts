@@ -5,17 +5,17 @@
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { readKeyWrite } from '../../../wire/model/stream.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
-import { atLimit, clusterLimit, raisedLimit } from '../base/cluster-limits.ts'
+import { atLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { payerOf } from '../state/usage/payers.ts'
-import { PlannedUsage, pendingValuesRejection } from '../state/usage/planned.ts'
+import { PlannedUsage } from '../state/usage/planned.ts'
 import { countsByUse } from '../state/usage/streams.ts'
-import type { CompactedMessages } from '../stream/compacted.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
@@ -48,7 +48,11 @@ interface Planned {
 
 /** Whether `KeyWrites` must check each message on this route. */
 export function keepsKeys({ streams }: Route): boolean {
-  return streams?.some(({ kind, partitions }) => kind !== 'plain' || partitions[0]!.isOutOfIds) === true
+  return (
+    streams?.some(
+      ({ maxKeys, compacted, partitions }) => maxKeys > 0 || compacted !== undefined || partitions[0]!.isOutOfIds,
+    ) === true
+  )
 }
 
 /** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
@@ -72,8 +76,6 @@ export class KeyWrites {
   /** False for a dead letter, which no quota refuses. */
   #checksQuotas = true
   #plannedUsage: PlannedUsage | undefined
-  /** For each compacted partition, the size of each key's value that is planned for the payer. */
-  #plannedBytes: Map<CompactedMessages, Map<string, number>> | undefined
 
   /** `partition` is the partition of the route's target stream, if the messages name one, as a Kafka batch does. */
   constructor(state: State, partition?: number) {
@@ -106,7 +108,8 @@ export class KeyWrites {
     let rejection = target && this.#reserve(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
-      if (stream.kind !== 'compacted') rejection ??= isTarget ? undefined : this.#reserve(stream, frame, i, 0, isLater)
+      if (stream.kind !== 'compacted' || this.#state.rules.cleansSegments)
+        rejection ??= isTarget ? undefined : this.#reserve(stream, frame, i, 0, isLater)
       else if (isTarget) rejection ??= this.#reserveCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
       else rejection ??= this.#reserveCompacted(stream, frame, i, undefined, 0)
     }
@@ -120,8 +123,8 @@ export class KeyWrites {
   }
 
   /**
-   * Checks the cluster-wide limits of compacted streams. A new key that occurs twice in a frame is counted twice. A
-   * message that adds neither a key nor bytes is accepted up to twice the limits.
+   * Checks the cluster-wide limits of compacted streams before machine version 6. A new key that occurs twice in a
+   * frame is counted twice. A message that adds neither a key nor bytes is accepted up to twice the limits.
    */
   #reserveCompacted(stream: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
     const key = compactionKeyOf(envelopeOf(frame, i))
@@ -135,28 +138,12 @@ export class KeyWrites {
     this.#compactedKeys += Number(isNew)
     this.#compactedBytes += moreBytes
     // Even an overwrite needs a limit, because in a Kafka transaction both values are kept until the transaction ends.
-    const state = this.#state
-    const [keysMax, bytesMax] = [clusterLimit(state, 'compactedKeys'), clusterLimit(state, 'compactedBytes')]
-    if (compactedValues + this.#compactedKeys > (isNew ? keysMax : 2 * raisedLimit(state, 'compactedKeys'))) {
-      return atLimit(state, 'compactedKeys', `the compacted streams would have more than ${keysMax} keys`)
-    }
-    const allowedBytes = moreBytes > 0 ? bytesMax : 2 * raisedLimit(state, 'compactedBytes')
-    if (compactedValueBytes + this.#compactedBytes > allowedBytes) {
-      const problem = `the values of the compacted streams would have more than ${bytesMax} bytes`
-      return atLimit(state, 'compactedBytes', problem)
-    }
-    const payer = this.#payer
-    if (payer === undefined) return undefined
-    const rejection = compacted.pending > 0 ? pendingValuesRejection(state, payer) : undefined
-    if (rejection !== undefined || isDelete) return rejection
-    // A batch often has many updates of one key, which count once, with the largest value.
-    this.#plannedBytes ??= new Map()
-    const planned = this.#plannedBytes.get(compacted) ?? new Map<string, number>()
-    this.#plannedBytes.set(compacted, planned)
-    const before = planned.get(key) ?? (last?.payer === payer ? last.bytes : undefined)
-    const bytes = Math.max(before ?? 0, frame.size(i) + key.length)
-    planned.set(key, bytes)
-    return this.#usage.addValue(payer, stream, Number(before === undefined), bytes - (before ?? 0))
+    const { compactedKeysMax: keysMax, compactedBytesMax: bytesMax } = limits
+    if (compactedValues + this.#compactedKeys > (isNew ? keysMax : 2 * keysMax))
+      return full(`the compacted streams would have more than ${keysMax} keys`)
+    if (compactedValueBytes + this.#compactedBytes > (moreBytes > 0 ? bytesMax : 2 * bytesMax))
+      return full(`the values of the compacted streams would have more than ${bytesMax} bytes`)
+    return undefined
   }
 
   /**

@@ -1,8 +1,8 @@
 /**
  * Seals the older ranges of tails into segments, so that the state stays small however much a stream holds. A seal
  * removes the ranges from the state at once, and emits an effect that makes each node write them to its segment file.
- * Only size triggers a seal, or the first group of a stream with stored batches. So the messages of a slow stream stay
- * in the log.
+ * Only size triggers a seal, the first group of a stream with stored batches, or the cleaner. So the messages of a slow
+ * stream stay in the log.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -90,7 +90,7 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
 }
 
 /** Seals the oldest `count` ranges of a partition's tail. */
-function sealOldest(context: ApplyContext, stream: Stream, number: number, count: number): void {
+export function sealOldest(context: ApplyContext, stream: Stream, number: number, count: number): void {
   const { state, index } = context
   const partition = stream.partitions[number]!
   const { tail } = partition
@@ -101,7 +101,8 @@ function sealOldest(context: ApplyContext, stream: Stream, number: number, count
       return fittingWhenDecoded(segment, tail, stored)
     }
     const last = partition.segments.at(-1)
-    const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
+    const isOpen = last?.epoch === stream.epoch && last.next > (partition.cleaning?.closedTo ?? 0)
+    const before = isOpen && fitting(last) > 0 ? last : emptySegment(state, stream, number)
     const ranges = tail.oldest(Math.max(1, fitting(before)))
     const expansionBytes = (before.expansionBytes ?? 0) + ranges.sumExpansion()
     const segment = { ...extended(before, ranges, index), ...(expansionBytes > 0 && { expansionBytes }) }
@@ -134,13 +135,18 @@ function emptySegment(state: State, { id, epoch, partitions }: Stream, number: n
   return { name, epoch, index: 0, first: offset, next: offset, pages: 0, bytes: 0, ...times }
 }
 
-function extended(segment: StreamSegment, ranges: Tail, index: number): StreamSegment {
+export function extended(segment: StreamSegment, ranges: Tail, index: number): StreamSegment {
   const { timeMs, wallMs, timestampMs } = ranges.range(ranges.ranges - 1)
   const [pages, bytes] = [segment.pages + pagesFor(ranges.recordBytes), segment.bytes + ranges.bytes]
   return { ...segment, index, next: ranges.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
 }
 
-function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: StreamSegment): boolean {
+/** Whether a segment of the stream may be this large, and may span this much time. */
+export function fits(
+  state: State,
+  stream: Stream,
+  { first, next, pages, bytes, firstMs, lastMs }: StreamSegment,
+): boolean {
   const retention = stream.effectiveRetention
   return (
     pages * PAGE_BYTES <= segmentBytesOf(state, stream) &&

@@ -165,7 +165,8 @@ export function appendRange(
  * cannot read the partition.
  */
 export function confirmedIdsOf({ rules }: State, stream: Stream, number: number): ConfirmedIds | undefined {
-  const isTracked = rules.countsConfirmedMessages && number === 0 && stream.compacted === undefined
+  const isTracked =
+    rules.countsConfirmedMessages && number === 0 && stream.kind !== 'store' && stream.kind !== 'compacted'
   return isTracked ? stream.partitions[0]!.trackConfirmedIds() : undefined
 }
 
@@ -267,7 +268,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
 
 /** Removes the messages that exceed the retention, and schedules the next check. Returns the amount of work done. */
 export function applyRetention(state: State, stream: Stream): number {
-  if (stream.kind === 'compacted') state.timers.setNoLater(stream.ageCheck, state.timeMs)
+  if (stream.kind === 'compacted' && !state.rules.cleansSegments) state.timers.setNoLater(stream.ageCheck, state.timeMs)
   if (stream.compacted !== undefined) return 1
   const { ageMs } = stream.effectiveRetention
   let oldestMs = Number.POSITIVE_INFINITY

@@ -9,6 +9,7 @@
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeCommandFrame } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import type { CleanerCommand } from './cleaner-command.ts'
 
 /** Identifies one run of a node's process. The boot id increases with each start of the node, and is synced to disk. */
 export interface Boot {
@@ -82,6 +83,7 @@ export type NodeCommand =
       readonly end: number
       readonly unmatched: readonly (readonly [first: number, end: number])[]
     }
+  | CleanerCommand
   /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
 

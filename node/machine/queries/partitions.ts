@@ -6,7 +6,7 @@ import { acceptsStoredBatches } from '../routing/stored-batches.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
-import { planRows } from './streams/keys.ts'
+import { planAllRows } from './streams/rows.ts'
 import { planRanges, type ReadPlan } from './streams/streams.ts'
 
 export class PartitionView {
@@ -36,12 +36,12 @@ export class PartitionView {
    * The partition's first, stable and next offsets. In a compacted partition, not every offset between has a message.
    */
   get offsets(): PartitionOffsets {
-    const { compacted, stable, next } = this.#partition
-    const endsWithDeletion = this.#stream.maxBytes > 0 || (compacted !== undefined && compacted.completeFrom >= stable)
+    const { compacted, cleaning, stable, next } = this.#partition
+    const endsWithDeletion = this.#stream.maxBytes > 0 || ((compacted ?? cleaning)?.completeFrom ?? -1) >= stable
     return { first: (compacted ?? this.#partition).first, stable, next, endsWithDeletion }
   }
 
-  /** The offset of a compacted partition's newest current value. Undefined if it has none, or is not compacted. */
+  /** The offset of a store's newest current value. Undefined if it has none, or the partition keeps no rows. */
   get newestValueOffset(): number | undefined {
     return this.#partition.compacted?.newestValue?.offset
   }
@@ -90,10 +90,6 @@ export class PartitionView {
     const wanted = { partition, offset, end }
     if (this.#partition.compacted === undefined)
       return planRanges(this.#stream, [wanted], bytesMax, countMax, withAborted)
-    const planned = planRows(this.#stream, wanted, bytesMax, countMax, (row) => {
-      if (!withAborted && this.#partition.isAborted(row.offset)) return undefined
-      return row.index === 0 ? 'tombstone' : 'message'
-    })
-    return { ranges: [...planned.ranges, { partition, offset: planned.end, count: 0, index: 0, position: 0 }] }
+    return { ranges: planAllRows(this.#partition, wanted, bytesMax, countMax, withAborted) }
   }
 }

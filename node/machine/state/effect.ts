@@ -29,6 +29,15 @@ export interface Seal {
   readonly ranges: Tail
 }
 
+/** The cleaner has replaced `sources` with `segment`, whose file every node must write from theirs (ADR 50). */
+export interface Rewrite {
+  readonly type: 'rewrite'
+  readonly sources: readonly StreamSegment[]
+  /** For each source, which of its messages are removed. node/streams/cleaning/bitmap.ts has the encoding. */
+  readonly removals: readonly string[]
+  readonly segment: StreamSegment
+}
+
 /** The receiver of a session's effects: the attachment that was current when the entry was applied. */
 export interface Attachment {
   readonly session: number
@@ -159,6 +168,7 @@ export type Effect =
   /** The stream has new messages or was deleted, so its waiting readers have an answer. */
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
+  | Rewrite
   /**
    * Wakes the leader's backfiller. If `queue` is the id of a stream group's queue, the group may need a backfill, or
    * its last backfill was applied. If it is the id of a stream, dead letters may be waiting to be copied into it.

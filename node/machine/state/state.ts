@@ -27,6 +27,7 @@ import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
+import { CleaningState } from '../stream/cleaning.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRange, DelayedSum, delayedRanges } from '../stream/delayed-ranges.ts'
@@ -621,7 +622,7 @@ export interface StreamDelay {
  * - `keyed` does so too. It has one partition, and indexes the last offset of each key.
  * - `store` has one partition, keeps only the last message of each key, and has its own limits on keys and bytes.
  * - `compacted` keeps only the last message of each key, as a compacted Kafka topic does. It may have any number of
- *   partitions, and shares its limits with all other compacted streams.
+ *   partitions. It is stored like a plain stream, or before machine version 6 like a store.
  */
 export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
 
@@ -691,7 +692,12 @@ export class Stream {
     return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
   }
 
-  /** The messages of the first partition if the stream is compacted (the retention 'latest'). Otherwise undefined. */
+  /** Whether compaction removes, or has removed, messages in the middle of the first partition. */
+  get isSparse(): boolean {
+    return this.kind === 'compacted' || this.kind === 'store' || this.partitions[0]!.isSparse
+  }
+
+  /** The rows of the first partition of a store, or of a compacted stream before machine version 6. */
   get compacted(): CompactedMessages | undefined {
     return this.partitions[0]?.compacted
   }
@@ -721,14 +727,21 @@ export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): voi
 }
 
 /**
- * Turns compaction on or off for all partitions. Call it again after partitions were added. Only a stream without
- * messages and keys may change its kind.
+ * Turns compaction on or off for all partitions. Call it again after partitions were added. Before machine
+ * version 6, only a stream without messages may change its kind.
  */
-export function setCompacted(stream: Stream, isCompacted: boolean): void {
+export function setCompacted({ rules }: State, stream: Stream, isCompacted: boolean): void {
   if (stream.kind === 'store' || stream.kind === 'keyed') return
   stream.kind = isCompacted ? 'compacted' : 'plain'
   for (const partition of stream.partitions) {
-    if (isCompacted) partition.compacted ??= Object.assign(new CompactedMessages(), { first: partition.first })
+    if (rules.cleansSegments) {
+      if (isCompacted === (partition.cleaning?.isActive ?? false)) continue
+      partition.cleaning ??= new CleaningState()
+      partition.cleaning.isActive = isCompacted
+      partition.cleaning.compactedFrom = partition.next
+      // Redis cannot read the partition, so its ids are no longer tracked.
+      partition.confirmedIds = undefined
+    } else if (isCompacted) partition.compacted ??= Object.assign(new CompactedMessages(), { first: partition.first })
     else partition.compacted = undefined
   }
 }

@@ -76,6 +76,26 @@ export class PartitionCharges {
     this.#oldest.put(spans)
   }
 
+  /**
+   * Lowers each span to what the cleaner has left between its offsets, and merges spans that have become small.
+   * `keptBetween` returns an upper bound, which includes the messages of other payers. Returns the work done.
+   */
+  shrink(keptBetween: (first: number, end: number) => number): number {
+    let work = 0
+    for (const spans of [...this.#byPayer.values()]) {
+      const { payer, ends, sizes, bytes } = spans
+      this.#oldest.remove(spans)
+      this.#byPayer.delete(payer)
+      this.#total.add(payer, -bytes)
+      for (const [i, end] of ends.entries()) {
+        const kept = Math.min(sizes[i]!, keptBetween(ends[i - 1] ?? 0, end))
+        if (kept > 0) this.add(payer, end, kept)
+      }
+      work += ends.length
+    }
+    return work
+  }
+
   /** Releases the spans whose messages all lie below the offset `first`. Returns the number of their payers. */
   releaseBelow(first: number): number {
     let payers = 0

@@ -55,6 +55,27 @@ const slots = {
   },
 }
 
+/** Returns a row for the message, without its payer. `key` may be a string that other rows share. */
+export function rowOf(message: CompactedMessage, key: string): CompactedRow {
+  const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
+  return {
+    offset,
+    key,
+    index,
+    position,
+    bytes,
+    isTombstone,
+    timeMs,
+    wallMs,
+    timestampMs,
+    expiresMs,
+    removal: NEVER,
+    replacedBy: NEVER,
+    replacedMs: NEVER,
+    slot: -1,
+  }
+}
+
 export class CompactedMessages {
   readonly rows = new OffsetList<CompactedRow>()
   /** The keys' current values that have a TTL, as a heap with the earliest expiry first. */
@@ -143,23 +164,8 @@ export class CompactedMessages {
   }
 
   add(message: CompactedMessage): void {
-    const { offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
-    const row: CompactedRow = {
-      offset,
-      key: this.#byKey.get(key)?.key ?? key,
-      index,
-      position,
-      bytes,
-      isTombstone,
-      timeMs,
-      wallMs,
-      timestampMs,
-      expiresMs,
-      removal: NEVER,
-      replacedBy: NEVER,
-      replacedMs: NEVER,
-      slot: -1,
-    }
+    const { key, bytes } = message
+    const row = rowOf(message, this.#byKey.get(key)?.key ?? key)
     this.rows.push(row)
     this.#pending.push(row)
     this.#bytes += bytes

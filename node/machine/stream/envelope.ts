@@ -23,6 +23,8 @@ export interface Envelope {
    * are inside the batch, so `key` is undefined.
    */
   readonly decodedBytes?: number | undefined
+  /** Set if compaction has removed the range's messages. Only the seals of a migration have such ranges. */
+  readonly isGap?: true
 }
 
 /** Returns a message's Redis stream id. Without `idBase`, the id consists of the storage time and the offset. */
@@ -45,6 +47,7 @@ export function envelopeDestination({ topic, exchange }: Envelope): string {
 
 export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
   if (a === b) return true
+  if (a.isGap !== b.isGap) return false
   const isRoutedAlike = a.key === b.key && a.topic === b.topic && a.exchange === b.exchange
   return isRoutedAlike && a.priority === b.priority && a.idBase === b.idBase && a.decodedBytes === b.decodedBytes
 }
@@ -56,11 +59,12 @@ export function expansionOf({ envelope, bytes }: { readonly envelope: Envelope; 
 
 /** Returns the size of the segment record for `count` messages with a total size of `bytes`. */
 export function recordBytesOf(
-  { topic, exchange = '', key = '', idBase, decodedBytes }: Envelope,
+  { topic, exchange = '', key = '', idBase, decodedBytes, isGap }: Envelope,
   count: number,
   bytes: number,
   previous?: number,
 ): number {
+  if (isGap) return RECORD_HEADER_BYTES
   const texts = utf8Length(topic) + utf8Length(exchange) + utf8Length(key)
   const optional = (previous === undefined ? 0 : PREVIOUS_BYTES) + (idBase === undefined ? 0 : ID_BYTES)
   const sizes = decodedBytes === undefined ? MESSAGE_HEADER_BYTES * count : DECODED_SIZE_BYTES

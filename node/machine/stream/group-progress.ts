@@ -34,7 +34,7 @@ export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }
  * value of each key.
  */
 export function missedAt(partition: Partition, { missed, countedTo }: GroupProgress, offset = -1): number {
-  if (offset < 0 || partition.compacted !== undefined) return missed
+  if (offset < 0 || partition.compacted !== undefined || partition.cleaning?.isActive) return missed
   return missed + partition.missedFrom(Math.max(offset, countedTo))
 }
 

@@ -9,11 +9,13 @@
 
 import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
-import type { StreamSegment } from '../base/segment.ts'
+import { isPlaceholder, type StreamSegment } from '../base/segment.ts'
 import type { PartitionCharges } from './charges.ts'
-import type { CompactedMessages } from './compacted.ts'
+import type { CleaningState } from './cleaning.ts'
+import type { CompactedMessages, CompactedRow } from './compacted.ts'
 import { ConfirmedIds, higherId } from './confirmed-ids.ts'
 import { idAt } from './envelope.ts'
+import type { OffsetList } from './offset-list.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { isMarker, type LoggedRange, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
@@ -36,10 +38,14 @@ interface OldestPart {
 export class Partition {
   readonly tail: Tail
   /**
-   * The messages of a compacted stream or a store (retention 'latest'). If this is set, there are no segments, and the
-   * tail is empty and only counts the offsets.
+   * The messages of a store, or of a compacted stream before machine version 6. If this is set, there are no
+   * segments, and the tail is empty and only counts the offsets.
    */
   compacted: CompactedMessages | undefined
+  /** Set from machine version 6 on if the stream is compacted, or has been. */
+  cleaning: CleaningState | undefined
+  /** The rows from before machine version 6 that are not sealed yet. A placeholder among the segments stands for them. */
+  unmigrated: OffsetList<CompactedRow> | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
@@ -137,7 +143,18 @@ export class Partition {
 
   /** The number of messages that can be read now. Unlike `lengthFrom`, it omits those behind an open transaction. */
   get readableLength(): number {
-    return Math.max(0, this.lengthFrom(this.#first) - this.lengthFrom(this.stable))
+    const between = (first: number, end: number) =>
+      Math.max(0, this.lengthFrom(first) - this.lengthFrom(Math.min(end, this.stable)))
+    let length = between(this.#first, this.next)
+    for (const { first, next, messages } of this.isSparse ? this.#segments : []) {
+      if (messages !== undefined) length -= Math.max(0, between(first, next) - messages)
+    }
+    return Math.max(0, length)
+  }
+
+  /** Whether the cleaner may have removed messages after `first`. The state does not know their offsets. */
+  get isSparse(): boolean {
+    return this.#first < (this.cleaning?.closedTo ?? 0)
   }
 
   /** Counts the confirmed messages that were ever stored below `offset`, including those that retention has removed. */
@@ -377,6 +394,8 @@ export class Partition {
   findTime(wallMs: number): number | StreamSegment {
     const segment = this.#segmentAfter(({ lastWallMs }) => lastWallMs < wallMs)
     if (segment === undefined) return Math.max(this.#first, this.tail.offsetAtTime(wallMs))
+    if (isPlaceholder(segment))
+      return Math.max(this.#first, this.unmigrated!.find((row) => row.wallMs < wallMs)?.offset ?? segment.next)
     return segment.firstWallMs < wallMs ? segment : Math.max(this.#first, segment.first)
   }
 
@@ -386,6 +405,7 @@ export class Partition {
    */
   findTimestamp(timestampMs: number): number | StreamSegment {
     const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
+    if (segment !== undefined && isPlaceholder(segment)) return Math.max(this.#first, segment.first)
     return segment ?? Math.max(this.#first, this.tail.offsetAtTime(timestampMs, 'timestampMs'))
   }
 
@@ -438,13 +458,36 @@ export class Partition {
     this.#dropRangesBelow(segment.next)
   }
 
+  /** Replaces adjacent segments with others that end at the same offset. */
+  replaceSegments(old: readonly StreamSegment[], segments: readonly StreamSegment[]): void {
+    const number = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next < old[0]!.next)
+    for (const segment of this.#segments.splice(number, old.length, ...segments)) this.#count(segment, -1)
+    for (const segment of segments) this.#count(segment, 1)
+  }
+
+  /** Ends the use of `compacted`. Its rows stay readable through the placeholder, until they are sealed. */
+  beginMigration(placeholder: StreamSegment): void {
+    const { rows, first } = this.compacted!
+    this.compacted = undefined
+    this.#first = first
+    this.forgetAborted(first)
+    if (first === this.next) return
+    this.unmigrated = rows
+    this.putSegment(placeholder)
+  }
+
   /** Removes the messages below this offset, which must not be above `next`. */
   trim(offset: number): void {
     if (offset <= this.#first) return
     const first = this.deleted?.pass(offset) ?? offset
     this.#first = first
     const passed = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next <= first)
-    if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)
+    if (passed > 0) {
+      for (const segment of this.#segments.splice(0, passed)) {
+        this.#count(segment, -1)
+        if (isPlaceholder(segment)) this.unmigrated = undefined
+      }
+    }
     this.#dropRangesBelow(first)
     this.forgetAborted(first)
     this.charges?.releaseBelow(first)

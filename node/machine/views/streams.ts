@@ -12,9 +12,16 @@ import { planCopies } from '../queries/dead-letter-copies.ts'
 import { groupStatsOf, planBackfill, planScan } from '../queries/groups.ts'
 import { PartitionView } from '../queries/partitions.ts'
 import { unreadViewOf } from '../queries/queued-messages.ts'
+import { CleaningView } from '../queries/streams/cleaning.ts'
 import { extraCopyBytes } from '../queries/streams/copies.ts'
 import { streamCountsOf } from '../queries/streams/descriptions.ts'
-import { compactedOffsetsAtTime, keysFrom, locationOf, planCompactedRead } from '../queries/streams/keys.ts'
+import {
+  compactedOffsetsAtTime,
+  keysFrom,
+  locationOf,
+  planCleanedRead,
+  planCompactedRead,
+} from '../queries/streams/keys.ts'
 import { identityOf, metadataOf, planRead, streamInfoOf } from '../queries/streams/streams.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { StreamTotals } from '../stream/totals.ts'
@@ -61,8 +68,13 @@ export class StreamsView extends View {
    */
   readonly planRead = this.#byName((stream, cursor: StreamCursor, bytesMax: number, countMax: number) => {
     if (identityOf(stream) !== cursor.identity) return undefined
+    if (stream.partitions[0]!.cleaning?.isActive) return planCleanedRead(stream, cursor, bytesMax, countMax)
     return (stream.compacted === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
   })
+  /** A view of one partition. Undefined unless the stream is compacted and in segments. */
+  readonly cleaning = this.#byName((stream, number: number) =>
+    stream.partitions[number]?.cleaning?.isActive ? new CleaningView(this.state, stream, number) : undefined,
+  )
   readonly extraCopyBytes = this.query(extraCopyBytes)
   readonly planCopies = this.query(planCopies)
   /** All streams, sorted by name. */
@@ -94,6 +106,18 @@ export class StreamsView extends View {
   /** All streams, in the order in which they were made. Streams may come and go while they are listed. */
   *allCounts(): IterableIterator<StreamCounts> {
     for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
+  }
+
+  /** The partitions of compacted streams that have dirty messages or tombstones. They may change while they are listed. */
+  *cleanable(): IterableIterator<CleaningView> {
+    for (const stream of this.state.streams.values()) {
+      if (stream.kind !== 'compacted') continue
+      for (const [number, { cleaning, first, next }] of stream.partitions.entries()) {
+        if (!cleaning?.isActive || first === next) continue
+        if (cleaning.cleanedTo < next || cleaning.horizons.length > 0)
+          yield new CleaningView(this.state, stream, number)
+      }
+    }
   }
 
   /** Like `allCounts`, with the details of each stream. */

@@ -88,8 +88,8 @@ export class StreamReader {
     if (keepsLatestOnly(info) && (start === 'first' || start === 'last')) {
       this.#snapshotAt = info.partitions.map((each) => endsOf(each).stable)
       // The newest record may be a tombstone, so `last` is the newest value that is still current.
-      if (start === 'last')
-        this.#offsets = this.#snapshotAt.map((end, i) => Math.min(end, this.#newestValueIn(i) ?? end))
+      for (const [i, end] of start === 'last' ? this.#snapshotAt.entries() : [])
+        this.#offsets = this.#offsets.with(i, Math.min(end, (await this.#newestValueIn(info, i)) ?? end))
     }
     for (;;) {
       const page = await this.#page(0)
@@ -110,7 +110,8 @@ export class StreamReader {
 
   /** Reads nothing, but rejects as `next` does if the stream was deleted, or the user may no longer read it. */
   async check(): Promise<void> {
-    const cursor = { identity: this.#identity, offsets: this.#offsets, ends: this.#offsets, waitMs: 0 }
+    const offsets = this.#offsets.map(() => Number.MAX_SAFE_INTEGER)
+    const cursor = { identity: this.#identity, offsets, ends: offsets, waitMs: 0 }
     await this.#view.readStream(this.name, cursor)
   }
 
@@ -124,12 +125,35 @@ export class StreamReader {
     throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
   }
 
-  #newestValueIn(partition: number): number | undefined {
-    return this.#view.partition(this.name, partition)?.newestValueOffset
+  /** A store knows its newest value. In a compacted stream, ever longer parts of the snapshot's end are searched. */
+  async #newestValueIn({ isCompacted, partitions }: StreamInfo, partition: number): Promise<number | undefined> {
+    let newest = this.#view.partition(this.name, partition)?.newestValueOffset
+    if (!isCompacted) return newest
+    const [{ first }, beyondEnds] = [partitions[partition]!, partitions.map(() => Number.MAX_SAFE_INTEGER)]
+    for (
+      let end = this.#snapshotAt[partition]!, length = 16;
+      newest === undefined && end > first;
+      end -= length, length *= 16
+    ) {
+      for (let offset = Math.max(first, end - length); offset < end; ) {
+        const { offsets, ranges, gap } = await this.#page(0, beyondEnds.with(partition, offset))
+        offset = offsets[partition]!
+        for (const [number, from, count] of gap === undefined ? ranges : [gap]) {
+          if (number !== partition) continue
+          if (count > 0 && from < end) newest = Math.min(end, from + count) - 1
+          offset = from + count
+        }
+        // Partitions that were added meanwhile are not searched.
+        while (beyondEnds.length < offsets.length) beyondEnds.push(Number.MAX_SAFE_INTEGER)
+      }
+    }
+    return newest
   }
 
-  #page(waitMs: number): Promise<CursorPage> {
-    const cursor = { identity: this.#identity, offsets: this.#offsets, snapshotAt: this.#snapshotAt, waitMs }
+  #page(waitMs: number, offsets = this.#offsets): Promise<CursorPage> {
+    // A consumer gets no tombstones, so it misses nothing when the cleaner removes some.
+    const deletionsFrom = offsets.map(() => Number.MAX_SAFE_INTEGER)
+    const cursor = { identity: this.#identity, offsets, snapshotAt: this.#snapshotAt, deletionsFrom, waitMs }
     return this.#view.readStream(this.name, cursor)
   }
 

@@ -184,8 +184,8 @@ function shouldStore({ codec, count }: BatchReader, configs: Configs, followsSto
 }
 
 /** Returns the frame of a stored batch, or undefined if the batch must be converted, which also reports its faults. */
-function storedFrameOf(batch: BatchReader, { name }: StreamMetadata, partition: number, configs: Configs) {
-  const storable = batch.toStored()
+function storedFrameOf(batch: BatchReader, { name, isCompacted }: StreamMetadata, partition: number, configs: Configs) {
+  const storable = batch.toStored(isCompacted)
   const { fromMs, toMs } = allowedTimestamps(configs)
   if (storable === undefined || storable.earliestMs < fromMs || storable.latestMs > toMs) return undefined
   const { bytes, decodedBytes, latestMs } = storable

@@ -104,11 +104,11 @@ export class BatchReader {
    * Validates the records, and rewrites the batch's header for consumers. Returns undefined if the batch must be
    * converted to single messages instead.
    */
-  toStored(): StorableBatch | undefined {
+  toStored(needsKeys = false): StorableBatch | undefined {
     const inflated = decompressIfPortable(this.codec, this.#records)
     this.#inflated = inflated
     if (inflated === undefined || inflated.length > STORED_RECORDS_BYTES_MAX) return undefined
-    const summary = summarizeRecords(inflated, this.count)
+    const summary = summarizeRecords(inflated, this.count, needsKeys)
     if (summary === undefined || summary.headers > HEADERS_MAX) return undefined
     const [earliestMs, latestMs] = [this.#firstTimestampMs + summary.earliest, this.#firstTimestampMs + summary.latest]
     if (![this.#firstTimestampMs, earliestMs, latestMs].every(isTimestamp)) return undefined

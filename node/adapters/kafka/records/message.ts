@@ -4,10 +4,10 @@
  */
 import type { DeadLetterNotice, OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
-import { HAS_PROPERTIES, PROPERTIES_AT } from '../../../../wire/message/layout.ts'
+import { PROPERTIES_AT } from '../../../../wire/message/layout.ts'
 import type { MessageProperties } from '../../../../wire/message/message.ts'
 import { bodyOffsetOf } from '../../../../wire/message/raw-message.ts'
-import { binaryAt, binaryTag, headerBytes, Tag } from '../../../../wire/values/tokens.ts'
+import { binaryAt, Tag } from '../../../../wire/values/tokens.ts'
 import { ByteReader, ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
 import { isTimestamp, type KafkaRecord, readField, writeField } from '../../../record-batches/format.ts'
 import {
@@ -15,17 +15,12 @@ import {
   HAS_APPEND_TIME,
   HAS_HEADERS,
   HAS_KEY_BYTES,
-  PROPERTIES_START,
+  isKafkaMessage,
+  NAME_END,
 } from '../../../record-batches/message.ts'
 import { convertMessage } from '../../shared/body.ts'
 import { jsonOf } from '../../shared/json.ts'
 
-/**
- * Offsets in the encoded properties of a Kafka message: that of their number of fields, and (`NAME_END`) the end of the
- * field name `kafka`. They serve to recognize such a message without decoding it.
- */
-const FIELD_COUNT_AT = 2
-const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 const NO_HEADERS = Buffer.of(0)
 
 /**
@@ -67,10 +62,7 @@ const fixedView = new DataView(new ArrayBuffer(8))
  * fields are validated, because any client can publish a message that looks similar.
  */
 function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: number): KafkaRecord | undefined {
-  if ((message[0]! & HAS_PROPERTIES) === 0) return undefined
-  for (let i = 0; i < NAME_END; i++) {
-    if (message[PROPERTIES_AT + i] !== PROPERTIES_START[i] && i !== FIELD_COUNT_AT) return undefined
-  }
+  if (!isKafkaMessage(message)) return undefined
   const own = binaryAt(message, PROPERTIES_AT + NAME_END)
   const bodyAt = bodyOffsetOf(message)
   const value = message[bodyAt] === Tag.nil ? null : binaryAt(message, bodyAt)

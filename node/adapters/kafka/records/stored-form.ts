@@ -21,9 +21,9 @@ export interface RecordsSummary {
 
 /**
  * Checks decompressed records, and allocates nothing for each. Returns undefined unless there are exactly `count`
- * well-formed records, with the offset deltas 0, 1, 2 and so on.
+ * well-formed records, with the offset deltas 0, 1, 2 and so on, and with keys if it `needsKeys`.
  */
-export function summarizeRecords(bytes: Uint8Array, count: number): RecordsSummary | undefined {
+export function summarizeRecords(bytes: Uint8Array, count: number, needsKeys = false): RecordsSummary | undefined {
   const from = new StrictReader(bytes)
   let [earliest, latest, headers] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 0]
   for (let number = 0; number < count; number++) {
@@ -31,7 +31,8 @@ export function summarizeRecords(bytes: Uint8Array, count: number): RecordsSumma
     // The attributes of a record are unused, and some consumers read them as a varint.
     if (bytes[from.at++] !== 0) return undefined
     const delta = from.varint(TIMESTAMP_BYTES_MAX)
-    if (from.varint(INT_BYTES_MAX) !== number || !from.skipField(-1) || !from.skipField(-1)) return undefined
+    if (from.varint(INT_BYTES_MAX) !== number || !from.skipField(needsKeys ? 0 : -1) || !from.skipField(-1))
+      return undefined
     const ownHeaders = from.varint(INT_BYTES_MAX)
     for (let i = 0; i < ownHeaders; i++) if (!from.skipField(0) || !from.skipField(-1)) return undefined
     if (Number.isNaN(delta) || !(ownHeaders >= 0) || from.at !== end) return undefined

@@ -2,10 +2,12 @@
 
 import { keepKeys, setCompacted } from '../../state/state.ts'
 import { ensureValueCharges } from '../../state/usage/streams.ts'
+import { CleaningState } from '../../stream/cleaning.ts'
+import { rowOf } from '../../stream/compacted.ts'
 import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { map } from '../capture-steps.ts'
-import { flag, integer, since, streamByName, text } from '../columns.ts'
+import { allOf, flag, integer, real, since, streamByName, text } from '../columns.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 import { type Sections, table } from '../table.ts'
@@ -59,9 +61,9 @@ export const streamKeySections = {
         const isCompacted = stream.kind === 'compacted'
         return isCompacted || config !== '' ? { stream, config, isCompacted } : undefined
       }),
-    restore({ stream, config, isCompacted }) {
+    restore({ stream, config, isCompacted }, { state }) {
       stream.config = config
-      setCompacted(stream, isCompacted)
+      setCompacted(state, stream, isCompacted)
     },
   }),
   compactedPartitions: table({
@@ -78,10 +80,11 @@ export const streamKeySections = {
   }),
   compactedMessages: {
     capture: ({ state, references }) =>
-      inPartitions(state, ({ compacted, next }, at) => {
-        if (compacted === undefined) return undefined
-        const head = [at.stream.name, at.partition, compacted.oldestPending?.offset ?? next]
-        const rows = keyRows(head, compacted.rows, (out, row) => {
+      inPartitions(state, ({ compacted, unmigrated, next }, at) => {
+        const list = compacted?.rows ?? unmigrated
+        if (list === undefined) return undefined
+        const head = [at.stream.name, at.partition, compacted?.oldestPending?.offset ?? next]
+        const rows = keyRows(head, list, (out, row) => {
           const flags = (row.isTombstone ? TOMBSTONE : 0) + (row.payer === undefined ? 0 : HAS_PAYER)
           for (const value of [row.index, row.position, row.bytes, flags]) out.number(value)
           if (row.payer !== undefined) out.text(row.payer)
@@ -96,18 +99,18 @@ export const streamKeySections = {
       const { state, references } = into
       const stream = streamByName.read(from, into)
       const partition = partitionAt({ stream, partition: from.integer() })
-      const [compacted, pendingFrom] = [present(partition.compacted, 'compacted partition'), from.integer()]
+      const [{ compacted, unmigrated }, pendingFrom] = [partition, from.integer()]
       for (let row = 0; row < rows; row++) {
         const [key, offset] = [from.text(), readOffset(from, partition)]
         const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
         ensure(flags <= TOMBSTONE + HAS_PAYER, 'a compacted message has unknown flags')
         const [isTombstone, payer] = [(flags & TOMBSTONE) !== 0, flags & HAS_PAYER ? from.text() : undefined]
-        if (payer !== undefined) ensureValueCharges(state, stream, compacted)
+        if (payer !== undefined) ensureValueCharges(state, stream, present(compacted, 'store'))
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
         if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
         const timestampMs = timestampOf(own, wallMs)
-        compacted.add({
+        const message = {
           offset,
           key,
           index,
@@ -119,11 +122,37 @@ export const streamKeySections = {
           timestampMs,
           expiresMs,
           payer,
-        })
-        if (offset < pendingFrom) compacted.settle()
+        }
+        if (compacted === undefined) present(unmigrated, 'compacted partition').push(rowOf(message, key))
+        else compacted.add(message)
+        if (offset < pendingFrom) compacted?.settle()
       }
     },
   },
+  cleaning: table({
+    columns: {
+      stream: streamByName,
+      revision: real,
+      ...allOf(['partition', 'closedTo', 'cleanedTo', 'expiredTo', 'completeFrom', 'compactedFrom'], integer),
+    },
+    rows: ({ state }) => inPartitions(state, ({ cleaning }, at) => cleaning && [{ ...cleaning, ...at }]),
+    restore({ stream, partition: number, ...fields }) {
+      const partition = partitionAt({ stream, partition: number })
+      ensure(
+        fields.cleanedTo <= fields.closedTo && fields.closedTo <= partition.tail.first,
+        'a cleaned offset is not sealed',
+      )
+      partition.cleaning = Object.assign(new CleaningState(), fields, { isActive: stream.kind === 'compacted' })
+    },
+  }),
+  deleteHorizons: table({
+    columns: { stream: streamByName, partition: integer, end: integer, sinceMs: real },
+    rows: ({ state }) =>
+      inPartitions(state, ({ cleaning }, at) => cleaning?.horizons.map((each) => ({ ...each, ...at }))),
+    restore({ end, sinceMs, ...at }) {
+      present(partitionAt(at).cleaning, 'compacted partition').horizons.push({ end, sinceMs })
+    },
+  }),
 } satisfies Sections
 
 /**

@@ -1,9 +1,10 @@
 /** The streams in a checkpoint: their settings, bindings, partitions and segments, and their ranges in the log. */
 
-import { isSegmentName } from '../../base/segment.ts'
+import { isPlaceholder, isSegmentName } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
 import { type State, Stream } from '../../state/state.ts'
 import { chargesOf, recountStream } from '../../state/usage/streams.ts'
+import { OffsetList } from '../../stream/offset-list.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { type Found, flatMap, map } from '../capture-steps.ts'
@@ -111,21 +112,27 @@ export const streamSections = {
       ...allOf(['epoch', 'index', 'first', 'next', 'pages', 'bytes'], integer),
       ...allOf(['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs', 'timestampMs'], real),
       expansionBytes: since(6, integer, 0),
+      messages: since(6, real, Number.POSITIVE_INFINITY),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          return { expansionBytes: 0, ...segment, ...at }
+          return { expansionBytes: 0, messages: Number.POSITIVE_INFINITY, ...segment, ...at }
         }),
       ),
-    restore({ stream, partition: number, expansionBytes, ...columns }, { references }) {
-      const segment = expansionBytes > 0 ? { ...columns, expansionBytes } : columns
+    restore({ stream, partition: number, expansionBytes, messages, ...columns }, { references }) {
+      const segment = {
+        ...columns,
+        ...(expansionBytes > 0 && { expansionBytes }),
+        ...(Number.isFinite(messages) && { messages }),
+      }
       const partition = partitionAt({ stream, partition: number })
       const { name, first, next } = segment
       const isInPlace = first === (partition.segments.at(-1)?.next ?? first) && first < next && next <= partition.next
       ensure(isSegmentName(name) && isInPlace, 'a segment of a stream is invalid')
       partition.putSegment(segment)
+      if (isPlaceholder(segment)) partition.unmigrated = new OffsetList()
       references.segments.push(segment)
     },
   }),

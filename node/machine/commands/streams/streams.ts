@@ -92,7 +92,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   state.streamTotals.partitions += morePartitions
-  setCompacted(stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
+  setCompacted(state, stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
   applyKeyLimits(stream, keyLimits)
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
@@ -117,7 +117,8 @@ function joinStream(
   clearKeyTtl(state, stream)
   // The existing stream does not become compacted. So ignore the retention of a compacted declaration, which would let
   // the stream grow without a limit.
-  if (fields.compacted !== true) {
+  // Nor does a compacted stream take the limits of an uncompacted declaration.
+  if (fields.compacted !== true && stream.kind !== 'compacted') {
     const isFirstConfig = stream.config === '' && config !== ''
     if (isFirstConfig) stream.config = config
     mergeRetention(state, stream, retentionOf(fields.retention as RetentionLimits), caller.names, isFirstConfig)
@@ -156,7 +157,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   const caller = readDefaults(context.state, fields.defaults, STREAM_DEFAULTS)
   if ('code' in caller) return caller
   const { config, formerConfig } = fields
-  const { name, partitions, groups, maxKeys, delayed } = stream
+  const { name, partitions } = stream
   const isCompacted = fields.compacted === true
   const problem = retentionProblem(fields.retention)
   if (problem !== undefined) return invalid(problem)
@@ -165,24 +166,40 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   if (isCompacted && (fields.retention as RetentionLimits).count !== undefined) return noCount(name)
   if (isCompacted !== (stream.kind === 'compacted')) {
     const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
-    if (lockOut !== undefined) return lockOut
-    const hasRows = partitions.some(
-      (each) => each.first < each.next || (each.compacted?.rows.size ?? 0) + each.openSpans > 0,
-    )
-    if (hasRows || groups.size + maxKeys + delayed > 0) {
-      return precondition(`'${name}' has messages, groups or keys, so its compaction cannot be turned on or off`)
-    }
+    const refusal = lockOut ?? kindChangeRejection(context.state, stream)
+    if (refusal !== undefined) return refusal
   }
   if (stream.kind === 'store') return fixedRetention(name)
   if (fields.validateOnly === true) return undefined
   if (isCompacted !== (stream.kind === 'compacted')) {
-    setCompacted(stream, isCompacted)
+    setCompacted(context.state, stream, isCompacted)
+    // No policy applies to a compacted stream: its limits would remove the last values of keys.
+    if (isCompacted) stream.policies = undefined
+    else markCreated(context.state, name)
     context.state.timers.stop(stream.ageCheck)
   }
+  for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
   const rejection = changeRetention(context.state, stream, fields.retention, isCompacted ? [] : caller.names)
   if (rejection === undefined) stream.config = config
   return rejection
 })
+
+/** Returns why the stream's compaction cannot be turned on or off. */
+function kindChangeRejection({ rules }: State, stream: Stream): Rejection | undefined {
+  const { name, partitions, groups, maxKeys, delayed } = stream
+  const hasRows = partitions.some(
+    (each) => each.first < each.next || (each.compacted?.rows.size ?? 0) + each.openSpans > 0,
+  )
+  if (!rules.cleansSegments) {
+    if (!hasRows && groups.size + maxKeys + delayed === 0) return undefined
+    return precondition(`'${name}' has messages, groups or keys, so its compaction cannot be turned on or off`)
+  }
+  if (maxKeys > 0) return precondition(`'${name}' keeps its keys, so its compaction cannot be turned on or off`)
+  if (stream.kind === 'plain' && hasRows && partitions[0]!.lastId !== undefined)
+    return precondition(`the messages of '${name}' have ids of Redis, so it cannot be compacted`)
+  if (partitions.every(({ unmigrated }) => unmigrated === undefined)) return undefined
+  return precondition(`'${name}' is still being migrated to segments after an upgrade; try again later`)
+}
 
 export const growStream = onStream((context, { name, partitions, retention, defaults }, session, fields) => {
   if (typeof fields.partitions === 'number' && fields.partitions <= partitions.length) {
@@ -362,6 +379,6 @@ function retentionOf(limits: RetentionLimits): Retention {
 function hasRecords({ rules }: State, partition: Partition): boolean {
   const { compacted, first, stable, next, deleted } = partition
   if (compacted !== undefined) return compacted.values > 0
-  if (rules.countsConfirmedMessages) return stable < next || partition.lengthFrom(first) > 0
+  if (rules.countsConfirmedMessages) return stable < next || partition.readableLength > 0
   return next - first > (deleted?.count ?? 0)
 }

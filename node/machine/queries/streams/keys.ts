@@ -2,12 +2,12 @@
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import type { CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
+import type { CompactedMessages } from '../../stream/compacted.ts'
 import type { StreamRange } from '../../stream/tail.ts'
-import type { PlannedRange, ReadPlan, Wanted } from './streams.ts'
+import { planRows, SCAN_ROWS_MAX } from './rows.ts'
+import { planRanges, type ReadPlan, rangeAt } from './streams.ts'
 
-/** The most messages of a compacted partition that one query may scan. `KEYS_MAX` is the most keys in one answer. */
-const SCAN_ROWS_MAX = 32_768
+/** The most keys in one answer. */
 const KEYS_MAX = 4_096
 
 /** Returns the range in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
@@ -40,7 +40,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   if (needsTombstones && compacted!.completeFrom > Math.max(from, snapshotEnd))
     return { offsets, isIncomplete: true, ranges: [] }
   const wanted = { partition, offset: from, end: Math.max(from, stable) }
-  const { ranges, end } = planRows(stream, wanted, bytesMax, countMax, (row) => {
+  const { ranges, end } = planRows(partitions[partition]!, wanted, bytesMax, countMax, (row) => {
     const isOutdated = row.replacedBy < snapshotEnd || (row.isTombstone && row.offset < snapshotEnd)
     if (isOutdated || (key === undefined ? !row.key.startsWith(prefix) : row.key !== key)) return undefined
     return partitions[partition]!.isAborted(row.offset) ? undefined : row.isTombstone ? 'tombstone' : 'message'
@@ -50,37 +50,31 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
 }
 
 /**
- * Lists the log positions of the wanted messages of a compacted partition. `readAs` says whether each is read as a
- * message, read as a tombstone, or skipped. A limit may end the list early: it is complete only below `end`.
+ * Plans the next read of a compacted stream in segments. The plan includes replaced messages, since the state does not
+ * know them. A reader with `ends` continues through all closed segments, whose messages may have replaced earlier ones.
  */
-export function planRows(
-  { partitions }: Stream,
-  wanted: Wanted,
-  bytesMax: number,
-  countMax: number,
-  readAs: (row: CompactedRow) => 'message' | 'tombstone' | undefined,
-): { readonly ranges: readonly PlannedRange[]; readonly end: number } {
-  const { partition } = wanted
-  const { rows, first } = partitions[partition]!.compacted!
-  const ranges: PlannedRange[] = []
-  let [bytes, scanned] = [0, 0]
-  for (const row of rows.from(Math.max(first, wanted.offset))) {
-    const { offset, index, position, key, wallMs } = row
-    if (offset >= wanted.end) break
-    if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
-    const form = readAs(row)
-    if (form === undefined) continue
-    ranges.push({
-      partition,
-      offset,
-      count: 1,
-      index,
-      position,
-      ...(form === 'tombstone' && { tombstone: { key, wallMs } }),
-    })
-    bytes += row.bytes
+export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
+  const { partitions } = stream
+  const length = cursor.ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
+  const offsets = Array.from({ length }, (_, number) =>
+    Math.max(partitions[number]?.first ?? 0, cursor.offsets[number] ?? 0),
+  )
+  const ends = offsets.map(() => 0)
+  let oldest = { partition: 0, timeMs: Number.POSITIVE_INFINITY }
+  for (const [number, each] of partitions.slice(0, length).entries()) {
+    const { closedTo, completeFrom } = each.cleaning!
+    const from = cursor.offsets[number] ?? 0
+    const needsFrom = Math.max(from, cursor.snapshotAt?.[number] ?? 0, cursor.deletionsFrom?.[number] ?? 0)
+    if (from > 0 && (completeFrom > needsFrom || each.missedFrom(needsFrom) > 0))
+      return { offsets, isIncomplete: true, ranges: [] }
+    ends[number] = Math.min(each.stable, Math.max(closedTo, cursor.ends?.[number] ?? each.stable))
+    if (offsets[number]! >= ends[number]) continue
+    const { timeMs } = rangeAt(each, offsets[number]!)
+    if (timeMs < oldest.timeMs) oldest = { partition: number, timeMs }
   }
-  return { ranges, end: wanted.end }
+  const { partition, timeMs } = oldest
+  const wanted = Number.isFinite(timeMs) ? [{ partition, offset: offsets[partition]!, end: ends[partition]! }] : []
+  return { offsets, cleaned: { partition, ends }, ...planRanges(stream, wanted, bytesMax, countMax) }
 }
 
 /** For each partition, the first offset from which all rows were stored at this time or later. */

@@ -8,12 +8,15 @@ import {
   type StreamInfo,
   type StreamMetadata,
 } from '../../../../wire/model/stream.ts'
-import type { StreamSegment } from '../../base/segment.ts'
+import { isPlaceholder, type StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
 import { expansionOf } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { Span } from '../../stream/spans.ts'
 import { isMarker, type StreamRange } from '../../stream/tail.ts'
+import { type PlannedRange, planAllRows, type Wanted } from './rows.ts'
+
+export type { PlannedRange, Wanted }
 
 /** The most spans of aborted or deleted offsets that one read of a segment may skip. */
 const SPANS_MAX = 1_024
@@ -79,23 +82,12 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     ...(maxKeys > 0 && { keys: compacted?.values ?? keys!.rows.size, maxKeys }),
     ...(maxBytes > 0 && { maxBytes }),
     ...(stream.kind === 'compacted' && { isCompacted: true }),
+    ...(partitions.some(({ cleaning }) => cleaning?.isActive && cleaning.completeFrom > 0) && {
+      completeFrom: partitions.map(({ cleaning }) => cleaning!.completeFrom),
+    }),
     delayed,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
   }
-}
-
-/**
- * A part of a read plan: messages that are consecutive both in their partition and in the log. With a `count` of 0, it
- * only tells the reader to continue at `offset`.
- */
-export interface PlannedRange {
-  readonly partition: number
-  readonly offset: number
-  readonly count: number
-  readonly index: number
-  readonly position: number
-  /** Set if the message is the tombstone of a key. Such a tombstone has no bytes in the log. */
-  readonly tombstone?: { readonly key: string; readonly wallMs: number }
 }
 
 /** The messages of a segment from `offset` (inclusive) to `end` (exclusive). */
@@ -122,13 +114,6 @@ export function sealedRange(
   return { partition: number, segment, offset, end: Math.min(end, knownEnd, segment.next), skipped }
 }
 
-/** The offsets that a reader asks for in one partition, from `offset` (inclusive) to `end` (exclusive). */
-export interface Wanted {
-  readonly partition: number
-  readonly offset: number
-  readonly end: number
-}
-
 export interface ReadPlan {
   /** Where the read begins in each partition. */
   readonly offsets: readonly number[]
@@ -141,6 +126,11 @@ export interface ReadPlan {
    * continue there after it has read `ranges`.
    */
   readonly searched?: { readonly partition: number; readonly end: number; readonly isAtEnd: boolean }
+  /**
+   * Only for a compacted stream in segments: the one partition that is read, and the offsets at which the reader has
+   * reached the end of the stream.
+   */
+  readonly cleaned?: { readonly partition: number; readonly ends: readonly number[] }
   /** Set if the next messages are in a segment file. `ranges` is then empty. */
   readonly sealed?: SealedRange
   readonly ranges: readonly PlannedRange[]
@@ -197,6 +187,10 @@ export function planRanges(
     const { partition, offset, end, range } = head
     if ('segment' in range) {
       if (ranges.length > 0) break
+      if (isPlaceholder(range.segment)) {
+        const rows = { partition, offset, end: Math.min(end, range.segment.next) }
+        return { ranges: planAllRows(partitions[partition]!, rows, bytesMax, countMax, withAborted) }
+      }
       return { sealed: sealedRange(partitions[partition]!, head, withAborted), ranges }
     }
     const count = Math.min(end, range.offset + range.count, partitions[partition]!.deletionEnd(offset)) - offset
@@ -214,7 +208,7 @@ export function planRanges(
   return { ranges }
 }
 
-function rangeAt(partition: Partition, offset: number): Head['range'] {
+export function rangeAt(partition: Partition, offset: number): Head['range'] {
   const { tail } = partition
   if (offset >= tail.first) return tail.range(tail.numberAt(offset))
   const segment = partition.segmentAt(offset)!

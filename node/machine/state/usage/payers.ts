@@ -13,8 +13,8 @@ import type { State } from '../state.ts'
 export function payerOf({ users }: State, user: string | undefined): string | undefined {
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
-  const { diskBytes, redisKeys, redisBytes, compactedKeys, compactedBytes } = quotas
-  return (diskBytes ?? redisKeys ?? redisBytes ?? compactedKeys ?? compactedBytes) === undefined ? undefined : user
+  const { diskBytes, redisKeys, redisBytes } = quotas
+  return (diskBytes ?? redisKeys ?? redisBytes) === undefined ? undefined : user
 }
 
 /** Whether the user has the quota `diskBytes`. Only then do queues and uncompacted streams count its messages. */

@@ -26,7 +26,7 @@ export class PlannedUsage {
     this.#state = state
   }
 
-  /** Plans the change of the payer's values in a store or a compacted stream. The numbers may be negative. */
+  /** Plans the change of the payer's values in a store. The numbers may be negative. */
   addValue(payer: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
     const quotas = valueQuotasOf(stream)
     this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
@@ -61,7 +61,7 @@ export class PlannedUsage {
 
 /**
  * Returns the end of the messages from `first` on that fit into the payer's quota `diskBytes`, at most `end`, or the
- * rejection if not even the first one fits. No stream of the route may be compacted.
+ * rejection if not even the first one fits. No stream of the route may be a store.
  */
 export function endWithinQuota(
   state: State,
@@ -77,15 +77,4 @@ export function endWithinQuota(
     if (bytes > room) return i > first ? i : quotaRejection(state, payer, 'diskBytes', bytes)!
   }
   return end
-}
-
-/**
- * Rejects a write to a compacted partition in which values wait for a Kafka transaction, once the payer has twice one
- * of its quotas. Such a write keeps the previous value too, so even overwrites and deletions need a bound.
- */
-export function pendingValuesRejection(state: State, payer: string): Rejection | undefined {
-  const { quotas } = state.users.get(payer)!
-  const names = ['compactedKeys', 'compactedBytes', 'diskBytes'] as const
-  const exceeded = names.find((name) => state.usage[name].of(payer) > 2 * (quotas[name] ?? Number.POSITIVE_INFINITY))
-  return exceeded && quotaRejection(state, payer, exceeded)
 }

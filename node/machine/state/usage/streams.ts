@@ -83,8 +83,7 @@ export function countDelayedUsage(state: State, stream: Stream, range: LoggedRan
 }
 
 /** The quotas for the number and the size of the stream's values. An ordinary store counts toward its creator's instead. */
-export function valueQuotasOf({ kind, name }: Stream) {
-  if (kind === 'compacted') return ['compactedKeys', 'compactedBytes'] as const
+export function valueQuotasOf({ name }: Stream) {
   return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
 }
 

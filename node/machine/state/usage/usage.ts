@@ -29,8 +29,6 @@ export class Usage {
   readonly diskBytes = new Tally()
   /** The part of `diskBytes` for messages that Kafka transactions hold back from queues and other streams. */
   readonly heldBytes = new Tally()
-  readonly compactedKeys = new Tally()
-  readonly compactedBytes = new Tally()
   readonly redisKeys = new Tally()
   readonly redisBytes = new Tally()
   // By the creator of each stream.

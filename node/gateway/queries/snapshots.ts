@@ -1,0 +1,143 @@
+/**
+ * Finds the messages of a compacted partition that were replaced before a reader's snapshot, but that the cleaner has
+ * not removed yet (ADR 50). To bound the memory, it maps the keys of one window of offsets at a time, and then looks for
+ * these keys among the later dirty messages.
+ */
+import type { Clock } from '../../../raft/index.ts'
+import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
+import type { CleaningView } from '../../machine/index.ts'
+import { Codec } from '../../record-batches/compression.ts'
+import { Semaphore } from '../../storage/log/semaphore.ts'
+import { Bitmap } from '../../streams/cleaning/bitmap.ts'
+import { type KeyedMessage, keyOfMessage, keysOfBatch } from '../../streams/cleaning/keys.ts'
+import { OffsetMap } from '../../streams/cleaning/offset-map.ts'
+import { PAGE_BYTES_MAX, type PartitionReader } from './partition-reader.ts'
+
+const WINDOW_KEYS_MAX = 2_000_000
+const WINDOW_OFFSETS_MAX = 2 ** 26
+/** Scans of up to this many offsets do not queue behind longer ones. */
+const SHORT_SCAN_OFFSETS = 200_000
+/** The most scans that run or wait. */
+const SCANS_MAX = 1_024
+/** The memory for finished windows, each of which also counts `WINDOW_OVERHEAD_BYTES`. */
+const CACHE_BYTES_MAX = 64 * 1024 * 1024
+const WINDOW_OVERHEAD_BYTES = 4_096
+const CODECS = Object.values(Codec)
+
+/** The offsets from `first` up to `end`. `replaced` counts from `first`. */
+export interface SnapshotWindow {
+  readonly first: number
+  readonly end: number
+  readonly replaced: Bitmap
+}
+
+export class Snapshots {
+  readonly #clock: Pick<Clock, 'now' | 'defer'>
+  readonly #reader: Pick<PartitionReader, 'read'>
+  readonly #keysMax: number
+  /** The windows of each snapshot of a partition, the least recently extended first. */
+  readonly #windows = new Map<string, SnapshotWindow[]>()
+  readonly #scans = new Map<string, Promise<SnapshotWindow>>()
+  readonly #lanes = { short: new Semaphore(1), long: new Semaphore(1) }
+  #cachedBytes = 0
+
+  constructor(clock: Pick<Clock, 'now' | 'defer'>, reader: Pick<PartitionReader, 'read'>, keysMax = WINDOW_KEYS_MAX) {
+    this.#clock = clock
+    this.#reader = reader
+    this.#keysMax = keysMax
+  }
+
+  /**
+   * Returns a window with `offset` of the snapshot that was taken at the offset `end`. The window does not list what the
+   * cleaner has removed during the scan, so the messages must be read after it.
+   */
+  async windowAt(view: CleaningView, offset: number, end: number): Promise<SnapshotWindow> {
+    if (end <= view.cleaning.cleanedTo) return { first: offset, end, replaced: new Bitmap() }
+    if (end > view.partition.stable)
+      throw new MeshError('Overloaded', "this node has not reached the reader's snapshot yet")
+    const snapshot = `${view.stream.id} ${view.number} ${view.cleaning.compactedFrom} ${end}`
+    const key = `${snapshot} ${offset}`
+    const known =
+      this.#windows.get(snapshot)?.find((each) => each.first <= offset && offset < each.end) ?? this.#scans.get(key)
+    if (known !== undefined) return await known
+    if (this.#scans.size >= SCANS_MAX)
+      throw new MeshError('Overloaded', 'too many readers wait for snapshots of compacted streams')
+    const scan = this.#lanes[end - offset > SHORT_SCAN_OFFSETS ? 'long' : 'short'].run(() =>
+      this.#scan(view, offset, end),
+    )
+    this.#scans.set(key, scan)
+    const window = await scan.finally(() => this.#scans.delete(key))
+    this.#remember(snapshot, window)
+    return window
+  }
+
+  #remember(snapshot: string, window: SnapshotWindow): void {
+    const sizeOf = ({ replaced }: SnapshotWindow) => replaced.bytes + WINDOW_OVERHEAD_BYTES
+    this.#cachedBytes += sizeOf(window)
+    for (const [oldest, windows] of this.#windows) {
+      if (this.#cachedBytes <= CACHE_BYTES_MAX) break
+      this.#windows.delete(oldest)
+      for (const each of windows) this.#cachedBytes -= sizeOf(each)
+    }
+    const windows = [...(this.#windows.get(snapshot) ?? []), window]
+    this.#windows.delete(snapshot)
+    this.#windows.set(snapshot, windows)
+  }
+
+  async #scan(view: CleaningView, first: number, snapshotEnd: number): Promise<SnapshotWindow> {
+    const [lastOffsets, replaced] = [new OffsetMap(Math.min(this.#keysMax, snapshotEnd - first)), new Bitmap()]
+    let end = Math.min(snapshotEnd, first + WINDOW_OFFSETS_MAX)
+    const visit = ({ offset, key }: KeyedMessage) => {
+      if (key === undefined) return
+      const previous = lastOffsets.get(key)
+      if (previous !== undefined) replaced.add(previous - first)
+      if (offset < end && !lastOffsets.set(key, offset)) end = offset
+    }
+    for (let offset = first; ; ) {
+      // A clean message has no earlier one with its key.
+      offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
+      if (offset >= snapshotEnd) return { first, end, replaced }
+      offset = await this.#visitPage(view, offset, snapshotEnd, visit).catch((error: unknown) => {
+        if (!(error instanceof MeshError) || error.code !== 'OffsetGone') throw error
+        throw new MeshError('Overloaded', 'the stream was trimmed during the read')
+      })
+    }
+  }
+
+  /** Visits the next committed messages, and returns the offset after them. The reader itself reports lost ones. */
+  async #visitPage(
+    view: CleaningView,
+    from: number,
+    end: number,
+    visit: (message: KeyedMessage) => void,
+  ): Promise<number> {
+    const target = { stream: view.stream.name, streamId: view.stream.id, partition: view.number }
+    const page = await this.#reader.read({
+      ...target,
+      offset: from,
+      end,
+      bytesMax: PAGE_BYTES_MAX,
+      withAborted: false,
+      codecs: CODECS,
+    })
+    if (page.lost !== undefined) return page.lost[1] + page.lost[2]
+    await nextTurn(this.#clock)
+    const slice = new TimeSlice(this.#clock)
+    let [row, offset] = [0, from]
+    for (const [, first, count] of page.ranges) {
+      for (offset = first; offset < first + count; ) {
+        const stored = page.messages[row++]!
+        if (stored.records === undefined) visit(keyOfMessage(view, offset, stored, stored.message))
+        else keysOfBatch(offset, stored.message).forEach(visit)
+        offset += stored.records ?? 1
+        if (stored.records === undefined || !slice.isOver) continue
+        await nextTurn(this.#clock)
+        slice.begin()
+      }
+    }
+    if (page.buffer !== undefined) releaseBuffer(page.buffer)
+    return offset
+  }
+}

@@ -1,0 +1,118 @@
+/** Applies the commands of the cleaner (entry/cleaner-command.ts). An invalid or outdated command has no effect. */
+import { limits } from '../../../wire/limits.ts'
+import { partitionPoint } from '../base/binary-search.ts'
+import { isPlaceholder, pagesFor, type StreamSegment, segmentName, timeInName } from '../base/segment.ts'
+import { sealRows } from '../delivery/migration.ts'
+import { sealOldest } from '../delivery/sealing.ts'
+import { applyRetention } from '../delivery/streams.ts'
+import { CHARGE_ENDS_MAX, MIGRATED_ROWS_MAX, REWRITE_SOURCES_MAX, type RowDetails } from '../entry/cleaner-command.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Stream } from '../state/state.ts'
+
+/** Applies a command to the partition with this number, and returns whether it was valid. */
+type Step = (context: ApplyContext, stream: Stream, number: number, fields: Fields) => boolean
+
+const closeSegment: Step = (context, stream, number, { end }) => {
+  const { tail, cleaning } = stream.partitions[number]!
+  if (!isCount(end) || end > tail.next) return false
+  if (end > tail.first) sealOldest(context, stream, number, tail.numberAt(end))
+  cleaning!.closedTo = tail.first
+  return true
+}
+
+const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields) => {
+  const { sources: names, removals, first, completeFrom, recordBytes, bytes, expansionBytes, messages } = fields
+  const partition = stream.partitions[number]!
+  const cleaning = partition.cleaning!
+  if (!isList(names, isText, REWRITE_SOURCES_MAX) || !isList(removals, isText, names.length)) return false
+  if (!isCount(first) || !isCount(completeFrom) || !isCount(messages) || removals.length < names.length) return false
+  if (!isCount(recordBytes) || !isCount(bytes) || !isCount(expansionBytes) || recordBytes <= bytes) return false
+  const sources: StreamSegment[] = []
+  for (const name of names) {
+    const source = partition.segmentAt(sources.at(-1)?.next ?? first)
+    if (source?.name !== name || isPlaceholder(source) || source.next > cleaning.closedTo) return false
+    sources.push(source)
+  }
+  const oldest = sources[0]
+  if (oldest === undefined || first < oldest.first || first > Math.max(oldest.first, partition.first)) return false
+  // The last times must not change, since a restore raises the times of the tail to those of the last segment.
+  const { next, lastMs, lastWallMs, timestampMs } = sources.at(-1)!
+  if (completeFrom > next || messages > next - first) return false
+  const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))
+  const times = { firstMs: oldest.firstMs, firstWallMs: oldest.firstWallMs, lastMs, lastWallMs, timestampMs }
+  const size = { pages: pagesFor(recordBytes), bytes, messages, ...(expansionBytes > 0 && { expansionBytes }) }
+  const segment = { name, epoch: stream.epoch, index, first, next, ...size, ...times }
+  state.streamTotals.count(partition, -1)
+  partition.replaceSegments(sources, [segment])
+  state.streamTotals.count(partition, 1)
+  cleaning.completeFrom = Math.max(cleaning.completeFrom, completeFrom)
+  effects.push({ type: 'rewrite', sources, removals, segment })
+  return true
+}
+
+const finishCleaning: Step = ({ state }, stream, number, { end, expiredTo, tombstonesEnd, chargeEnds, charges }) => {
+  const partition = stream.partitions[number]!
+  const cleaning = partition.cleaning!
+  if (!isCount(end) || end < cleaning.cleanedTo || end > Math.min(cleaning.closedTo, partition.stable)) return false
+  if (!isCount(expiredTo) || expiredTo > cleaning.cleanedTo || !isCount(tombstonesEnd) || tombstonesEnd > end)
+    return false
+  if (!isList(chargeEnds, isCount, CHARGE_ENDS_MAX) || !isList(charges, isCount, CHARGE_ENDS_MAX)) return false
+  if (partition.unmigrated !== undefined) return false
+  cleaning.finish(end, expiredTo, tombstonesEnd, state.timeMs)
+  state.streamTotals.count(partition, -1)
+  partition.forgetAborted(end)
+  state.streamTotals.count(partition, 1)
+  const endsBelow = (offset: number) => partitionPoint(chargeEnds.length, (each) => chargeEnds[each]! < offset)
+  const keptBetween = (from: number, to: number) =>
+    (charges[endsBelow(to)] ?? Number.POSITIVE_INFINITY) - (charges[endsBelow(from + 1) - 1] ?? 0)
+  state.walked += partition.charges?.shrink(keptBetween) ?? 0
+  return true
+}
+
+const migrateRows: Step = (context, stream, number, { first, rows }) =>
+  isCount(first) && isList(rows, isRowDetails, MIGRATED_ROWS_MAX) && sealRows(context, stream, number, first, rows)
+
+export const cleanerCommands = {
+  closeSegment: ifCurrent(closeSegment),
+  rewriteSegments: ifCurrent(rewriteSegments),
+  finishCleaning: ifCurrent(finishCleaning),
+  migrateRows: ifCurrent(migrateRows),
+}
+
+function ifCurrent(step: Step): (context: ApplyContext, fields: Fields) => void {
+  return (context, fields) => {
+    const { state } = context
+    const { partition, revision, nextRevision } = fields
+    const stream = isText(fields.stream) ? state.streams.get(fields.stream) : undefined
+    if (stream === undefined || stream.id !== fields.streamId || !isCount(partition) || !isCount(nextRevision)) return
+    const cleaning = stream.partitions[partition]?.cleaning
+    if (!cleaning?.isActive || cleaning.revision !== revision || !step(context, stream, partition, fields)) return
+    cleaning.revision = nextRevision
+    state.walked += applyRetention(state, stream)
+    context.markChanged(stream)
+  }
+}
+
+function isCount(value: Value): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isText(value: Value): value is string {
+  return typeof value === 'string'
+}
+
+function isList<Item extends Value>(
+  value: Value,
+  isItem: (item: Value) => item is Item,
+  most: number,
+): value is Item[] {
+  return Array.isArray(value) && value.length <= most && value.every(isItem)
+}
+
+function isRowDetails(value: Value): value is RowDetails {
+  if (!Array.isArray(value)) return false
+  const [bytes, hasKey, topic, exchange, priority] = value as readonly Value[]
+  const isRouted = isText(topic) && (exchange === null || isText(exchange)) && (priority === null || isCount(priority))
+  return isCount(bytes) && bytes <= limits.frameBytesMax && typeof hasKey === 'boolean' && isRouted
+}

@@ -1,0 +1,63 @@
+/** The node commands with which the leader cleans compacted streams (ADR 50). Since machine version 6. */
+
+/** The most segments that one command merges. */
+export const REWRITE_SOURCES_MAX = 64
+/** The most rows that one command migrates. */
+export const MIGRATED_ROWS_MAX = 8_192
+/** The most offsets at which a pass reports what the remaining messages count toward quotas. */
+export const CHARGE_ENDS_MAX = 4_096
+
+/** What a row does not know about its message. Without `hasKey`, the key of the row is the topic. */
+export type RowDetails = readonly [
+  bytes: number,
+  hasKey: boolean,
+  topic: string,
+  exchange: string | null,
+  priority: number | null,
+]
+
+/** The contents of a rewritten segment. `recordBytes` is the size of its records in the file. */
+export interface RewrittenSize {
+  readonly recordBytes: number
+  readonly bytes: number
+  readonly expansionBytes: number
+  readonly messages: number
+}
+
+export type CleanerStep =
+  /** Seals the tail up to the offset `end`, and closes the last segment. */
+  | { readonly type: 'closeSegment'; readonly end: number }
+  /**
+   * Replaces the adjacent segments with the names `sources` by one that begins at the offset `first`. `completeFrom` is
+   * the offset after the newest tombstone that is removed for its age, or 0.
+   */
+  | ({
+      readonly type: 'rewriteSegments'
+      readonly sources: readonly string[]
+      readonly removals: readonly string[]
+      readonly first: number
+      readonly completeFrom: number
+    } & RewrittenSize)
+  /**
+   * Ends a pass over the offsets below `end`. For each offset in `chargeEnds`, `charges` has what all remaining
+   * messages below that offset count toward the quota `diskBytes`.
+   */
+  | {
+      readonly type: 'finishCleaning'
+      readonly end: number
+      readonly expiredTo: number
+      readonly tombstonesEnd: number
+      readonly chargeEnds: readonly number[]
+      readonly charges: readonly number[]
+    }
+  /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
+  | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
+
+/** A step takes effect only if its partition has `revision`, which then becomes `nextRevision`. */
+export type CleanerCommand = CleanerStep & {
+  readonly stream: string
+  readonly streamId: number
+  readonly partition: number
+  readonly revision: number
+  readonly nextRevision: number
+}

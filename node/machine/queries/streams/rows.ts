@@ -1,0 +1,76 @@
+/** Plans reads of the partitions that keep a row for each message: stores, and compacted streams before their migration. */
+import type { CompactedRow } from '../../stream/compacted.ts'
+import type { Partition } from '../../stream/partition.ts'
+
+/** The most rows that one query may scan. */
+export const SCAN_ROWS_MAX = 32_768
+
+/**
+ * A part of a read plan: messages that are consecutive both in their partition and in the log. With a `count` of 0, it
+ * only tells the reader to continue at `offset`.
+ */
+export interface PlannedRange {
+  readonly partition: number
+  readonly offset: number
+  readonly count: number
+  readonly index: number
+  readonly position: number
+  /** Set if the message is the tombstone of a key. Such a tombstone has no bytes in the log. */
+  readonly tombstone?: { readonly key: string; readonly wallMs: number }
+}
+
+/** The offsets that a reader asks for in one partition, from `offset` (inclusive) to `end` (exclusive). */
+export interface Wanted {
+  readonly partition: number
+  readonly offset: number
+  readonly end: number
+}
+
+/**
+ * Lists the log positions of the wanted messages of a compacted partition. `readAs` says whether each is read as a
+ * message, read as a tombstone, or skipped. A limit may end the list early: it is complete only below `end`.
+ */
+export function planRows(
+  source: Partition,
+  wanted: Wanted,
+  bytesMax: number,
+  countMax: number,
+  readAs: (row: CompactedRow) => 'message' | 'tombstone' | undefined,
+): { readonly ranges: readonly PlannedRange[]; readonly end: number } {
+  const { partition } = wanted
+  const { rows, first } = source.compacted ?? { rows: source.unmigrated!, first: source.first }
+  const ranges: PlannedRange[] = []
+  let [bytes, scanned] = [0, 0]
+  for (const row of rows.from(Math.max(first, wanted.offset))) {
+    const { offset, index, position, key, wallMs } = row
+    if (offset >= wanted.end) break
+    if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
+    const form = readAs(row)
+    if (form === undefined) continue
+    ranges.push({
+      partition,
+      offset,
+      count: 1,
+      index,
+      position,
+      ...(form === 'tombstone' && { tombstone: { key, wallMs } }),
+    })
+    bytes += row.bytes
+  }
+  return { ranges, end: wanted.end }
+}
+
+/** Plans a read of the rows as they are stored. The last range tells the reader where to continue. */
+export function planAllRows(
+  source: Partition,
+  wanted: Wanted,
+  bytesMax: number,
+  countMax: number,
+  withAborted: boolean,
+): PlannedRange[] {
+  const { ranges, end } = planRows(source, wanted, bytesMax, countMax, (row) => {
+    if (!withAborted && source.isAborted(row.offset)) return undefined
+    return row.index === 0 ? 'tombstone' : 'message'
+  })
+  return [...ranges, { partition: wanted.partition, offset: end, count: 0, index: 0, position: 0 }]
+}

@@ -1,0 +1,39 @@
+/** How far the cleaner has come in one partition of a compacted stream (ADR 50). */
+
+/** The most delete horizons of a partition. Each costs a pass when it expires. */
+const HORIZONS_MAX = 8
+
+/** The retention of the tombstones below the offset `end` counts from the machine time `sinceMs`. */
+export interface DeleteHorizon {
+  readonly end: number
+  readonly sinceMs: number
+}
+
+export class CleaningState {
+  /** False once the stream is no longer compacted. */
+  isActive = false
+  /** Changes with each command of the cleaner and with the topic's configs, so that an outdated command is ignored. */
+  revision = 0
+  /** The segments below this offset do not grow any more. Only they can have been rewritten. */
+  closedTo = 0
+  /** Each key has at most one message below this offset. The messages from here on are dirty. */
+  cleanedTo = 0
+  /** The tombstones below this offset have been removed. */
+  expiredTo = 0
+  /** The offset after the newest removed tombstone. A reader that resumes below it may have missed a deletion. */
+  completeFrom = 0
+  /** The offset at which the stream became compacted. Earlier messages without a key are never replaced. */
+  compactedFrom = 0
+  /** In ascending order. */
+  horizons: DeleteHorizon[] = []
+
+  /** Records a finished pass. `tombstonesEnd` is the offset after the newest tombstone that it has kept, or 0. */
+  finish(end: number, expiredTo: number, tombstonesEnd: number, nowMs: number): void {
+    this.expiredTo = Math.max(this.expiredTo, expiredTo)
+    this.horizons = this.horizons.filter((horizon) => horizon.end > this.expiredTo)
+    // If the list is full, its newest horizon is replaced, whose tombstones then stay longer.
+    if (tombstonesEnd > this.cleanedTo)
+      this.horizons = [...this.horizons.slice(0, HORIZONS_MAX - 1), { end: tombstonesEnd, sinceMs: nowMs }]
+    this.cleanedTo = end
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * A gzip encoder (RFC 1951 and 1952) whose output depends on its input alone. All nodes compress a cleaned batch
+ * themselves, and must get the same bytes, whereas zlib's output varies with its version and with the processor.
+ * Any change of the output needs a new machine version (ADR 50).
+ */
+import { crc32 } from 'node:zlib'
+
+const HEADER = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]
+const WINDOW_BYTES = 32_768
+/** Each block has about this much input, and Huffman codes of its own. */
+const BLOCK_BYTES = 65_536
+const [MATCH_BYTES_MIN, MATCH_BYTES_MAX] = [4, 258]
+/** How many earlier positions with the same hash are tried for a match. */
+const CANDIDATES_MAX = 8
+const HASH_BITS = 14
+const END_OF_BLOCK = 256
+const [LITERAL_SYMBOLS, DISTANCE_SYMBOLS] = [286, 30]
+const CODE_LENGTH_ORDER = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15]
+
+/** Compresses the bytes, and yields after each block. */
+export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
+  // No byte takes more than 15 bits, which leaves room for the code tables of all blocks but the last.
+  const out = new BitWriter(2 * input.length + 512)
+  const matcher = new Matcher(input)
+  for (const byte of HEADER) out.put(byte, 8)
+  do {
+    writeBlock(out, matcher.nextBlock(), matcher.isAtEnd)
+    yield
+  } while (!matcher.isAtEnd)
+  out.align()
+  for (const word of [crc32(input), input.length]) {
+    out.put(word & 0xffff, 16)
+    out.put(word >>> 16, 16)
+  }
+  return out.written
+}
+
+/** Finds repeated bytes, greedily. A token is a literal byte, or `distance << 8 | length - 3`. */
+class Matcher {
+  readonly #input: Uint8Array
+  readonly #view: DataView
+  /** The latest position with each hash, and for each position in the window the previous one with its hash. */
+  readonly #latest = new Int32Array(1 << HASH_BITS).fill(-1)
+  readonly #previous: Int32Array
+  readonly #tokens: Int32Array
+  #at = 0
+
+  constructor(input: Uint8Array) {
+    this.#input = input
+    this.#view = new DataView(input.buffer, input.byteOffset, input.length)
+    this.#previous = new Int32Array(Math.min(input.length, WINDOW_BYTES))
+    this.#tokens = new Int32Array(Math.min(input.length, BLOCK_BYTES))
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#input.length
+  }
+
+  nextBlock(): Int32Array {
+    const input = this.#input
+    const end = Math.min(input.length, this.#at + BLOCK_BYTES)
+    let count = 0
+    let at = this.#at
+    while (at < end) {
+      const most = Math.min(MATCH_BYTES_MAX, input.length - at)
+      let best = MATCH_BYTES_MIN - 1
+      let distance = 0
+      let from = this.#insert(at)
+      for (let left = CANDIDATES_MAX; left > 0 && from >= 0 && at - from < WINDOW_BYTES && best < most; left--) {
+        let length = 0
+        if (input[from + best] === input[at + best])
+          while (length < most && input[from + length] === input[at + length]) length++
+        if (length > best) {
+          best = length
+          distance = at - from
+        }
+        from = this.#previous[from & (WINDOW_BYTES - 1)]!
+      }
+      this.#tokens[count++] = distance === 0 ? input[at]! : (distance << 8) | (best - 3)
+      const next = at + (distance === 0 ? 1 : best)
+      while (++at < next) this.#insert(at)
+    }
+    this.#at = at
+    return this.#tokens.subarray(0, count)
+  }
+
+  /** Records the position, and returns the previous one with the same hash, or -1. */
+  #insert(at: number): number {
+    if (at + MATCH_BYTES_MIN > this.#input.length) return -1
+    const hash = Math.imul(this.#view.getInt32(at, true), 0x9e3779b1) >>> (32 - HASH_BITS)
+    const previous = this.#latest[hash]!
+    this.#previous[at & (WINDOW_BYTES - 1)] = previous
+    this.#latest[hash] = at
+    return previous
+  }
+}
+
+// A length (minus 3) or a distance (minus 1) is a symbol for its highest bits, followed by its other bits.
+const lengthBits = (length: number): number => (length === 255 ? 0 : Math.max(0, 29 - Math.clz32(length)))
+const distanceBits = (distance: number): number => Math.max(0, 30 - Math.clz32(distance))
+const lengthSymbol = (length: number): number =>
+  length === 255 ? 285 : 257 + 4 * lengthBits(length) + (length >> lengthBits(length))
+const distanceSymbol = (distance: number): number => 2 * distanceBits(distance) + (distance >> distanceBits(distance))
+
+function writeBlock(out: BitWriter, tokens: Int32Array, isLast: boolean): void {
+  const literalCounts = new Array<number>(LITERAL_SYMBOLS).fill(0)
+  const distanceCounts = new Array<number>(DISTANCE_SYMBOLS).fill(0)
+  literalCounts[END_OF_BLOCK] = 1
+  for (let i = 0; i < tokens.length; i++) {
+    const token = tokens[i]!
+    literalCounts[token < 256 ? token : lengthSymbol(token & 255)]!++
+    if (token >= 256) distanceCounts[distanceSymbol((token >> 8) - 1)]!++
+  }
+  const [literals, distances] = [huffmanCode(literalCounts, 15), huffmanCode(distanceCounts, 15)]
+  writeBlockHeader(out, [...literals.lengths, ...distances.lengths], isLast)
+  for (let i = 0; i < tokens.length; i++) {
+    const token = tokens[i]!
+    out.symbol(literals, token < 256 ? token : lengthSymbol(token & 255))
+    if (token < 256) continue
+    const distance = (token >> 8) - 1
+    out.put(token, lengthBits(token & 255))
+    out.symbol(distances, distanceSymbol(distance))
+    out.put(distance, distanceBits(distance))
+  }
+  out.symbol(literals, END_OF_BLOCK)
+}
+
+/** Begins a block with dynamic Huffman codes, which are given by the lengths of all their symbols. */
+function writeBlockHeader(out: BitWriter, lengths: readonly number[], isLast: boolean): void {
+  const counts = CODE_LENGTH_ORDER.map(() => 0)
+  for (const length of lengths) counts[length]!++
+  const code = huffmanCode(counts, 7)
+  out.put(Number(isLast), 1)
+  out.put(2, 2)
+  out.put(LITERAL_SYMBOLS - 257, 5)
+  out.put(DISTANCE_SYMBOLS - 1, 5)
+  out.put(CODE_LENGTH_ORDER.length - 4, 4)
+  for (const symbol of CODE_LENGTH_ORDER) out.put(code.lengths[symbol]!, 3)
+  for (const length of lengths) out.symbol(code, length)
+}
+
+interface HuffmanCode {
+  readonly lengths: readonly number[]
+  /** The bits of each symbol, in the order in which they are written. */
+  readonly bits: readonly number[]
+}
+
+function huffmanCode(counts: readonly number[], lengthMax: number): HuffmanCode {
+  // Two symbols are always present, since some decoders reject a code with fewer.
+  const lengths = codeLengths(counts.map((count, symbol) => Math.max(count, Number(symbol < 2))))
+  // Counts that are more alike give a flatter tree.
+  if (Math.max(...lengths) > lengthMax)
+    return huffmanCode(
+      counts.map((count) => (count + 1) >> 1),
+      lengthMax,
+    )
+  const bits = lengths.map(() => 0)
+  for (let length = 1, code = 0; length <= lengthMax; length++, code <<= 1) {
+    for (let symbol = lengths.indexOf(length); symbol >= 0; symbol = lengths.indexOf(length, symbol + 1), code++) {
+      for (let bit = 0; bit < length; bit++) bits[symbol] = (bits[symbol]! << 1) | ((code >> bit) & 1)
+    }
+  }
+  return { lengths, bits }
+}
+
+/** Builds a Huffman tree from two sorted queues, of leaves and of inner nodes, and returns the depth of each symbol. */
+function codeLengths(counts: readonly number[]): number[] {
+  const symbols = [...counts.keys()]
+    .filter((each) => counts[each]! > 0)
+    .sort((a, b) => counts[a]! - counts[b]! || a - b)
+  const weights = symbols.map((symbol) => counts[symbol]!)
+  const parents = new Array<number>(2 * symbols.length - 1).fill(0)
+  let [leaf, inner] = [0, symbols.length]
+  const takeLightest = () => {
+    const isLeaf = leaf < symbols.length && (inner === weights.length || weights[leaf]! <= weights[inner]!)
+    const node = isLeaf ? leaf++ : inner++
+    parents[node] = weights.length
+    return weights[node]!
+  }
+  while (weights.length < parents.length) weights.push(takeLightest() + takeLightest())
+  const [depths, lengths] = [parents.map(() => 0), counts.map(() => 0)]
+  for (let node = parents.length - 2; node >= 0; node--) depths[node] = depths[parents[node]!]! + 1
+  for (const [node, symbol] of symbols.entries()) lengths[symbol] = depths[node]!
+  return lengths
+}
+
+class BitWriter {
+  readonly #bytes: Uint8Array
+  #at = 0
+  #pending = 0
+  #pendingBits = 0
+
+  constructor(bytesMax: number) {
+    this.#bytes = Buffer.allocUnsafe(bytesMax)
+  }
+
+  get written(): Uint8Array {
+    return this.#bytes.subarray(0, this.#at)
+  }
+
+  /** Writes the lowest `count` bits of the value, at most 16. */
+  put(value: number, count: number): void {
+    this.#pending |= (value & ((1 << count) - 1)) << this.#pendingBits
+    for (this.#pendingBits += count; this.#pendingBits >= 8; this.#pendingBits -= 8) {
+      this.#bytes[this.#at++] = this.#pending
+      this.#pending >>= 8
+    }
+  }
+
+  symbol({ bits, lengths }: HuffmanCode, symbol: number): void {
+    this.put(bits[symbol]!, lengths[symbol]!)
+  }
+
+  align(): void {
+    this.put(0, -this.#pendingBits & 7)
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * Cleans the partitions of compacted streams, one at a time (ADR 50). Only the leader does this. What is due follows
+ * from the replicated state, so a new leader repeats the pass that the old leader did not finish.
+ */
+import type { Clock } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { pause } from '../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
+import type { Logger } from '../../logging/logger.ts'
+import {
+  type CleanerStep,
+  type CleaningView,
+  encodeNodeCommand,
+  type StreamSegment,
+  type StreamsView,
+} from '../../machine/index.ts'
+import type { SealSource } from '../seal-pages.ts'
+import { migrationSteps } from './migration.ts'
+import { Pass } from './pass.ts'
+import type { SegmentSource } from './rewrite-pages.ts'
+import { cleanerSettingsOf, dueWork } from './schedule.ts'
+
+/** The pass is given up if a command has not taken effect after this many milliseconds. */
+const COMMAND_MS = 10_000
+const POLL_MS_MAX = 100
+/** After a failure, a partition waits for a time that doubles between these bounds. */
+const BACKOFF_MS_MIN = 1_000
+const BACKOFF_MS_MAX = 300_000
+/** After a round over all partitions, the cleaner rests as long as the round took, but at most this long. */
+const REST_MS_MAX = 15_000
+/** A segment up to this size may be written into the disks' reserve, so that cleaning can relieve full disks. */
+const RESERVE_BYTES_MAX = 16 * 1024 * 1024
+
+export interface CleanerOptions extends SegmentSource, Pick<SealSource, 'entries'> {
+  readonly clock: Clock
+  readonly random: () => number
+  readonly logger: Pick<Logger, 'warn'>
+  readonly group: number
+  readonly machine: { readonly streams: Pick<StreamsView, 'cleanable' | 'cleaning'> }
+  /** The present machine time. That of the state stands still while the cluster is idle. */
+  readonly timeMs: () => number
+  /** Resolves when this node has written the segment. */
+  readonly reach: (segment: StreamSegment) => Promise<void>
+  readonly space: { isShortFor(bytes: number): boolean; fitsInSegments(bytes: number): Promise<boolean> }
+  readonly propose: (frame: Uint8Array) => void
+  readonly onFatal: (error: unknown) => void
+}
+
+interface Failure {
+  readonly backoffMs: number
+  readonly untilMs: number
+}
+
+export class Cleaner {
+  readonly #options: CleanerOptions
+  /** The partitions whose last pass has failed, by the id of their stream and their number. */
+  #failures = new Map<string, Failure>()
+  #leading: AbortController | undefined
+  #isRunning = false
+  #restUntilMs = 0
+  #passes = 0
+
+  constructor(options: CleanerOptions) {
+    this.#options = options
+  }
+
+  /** The passes that this node has finished, and the partitions that it fails to clean. */
+  get counts(): { readonly passes: number; readonly uncleanable: number } {
+    return { passes: this.#passes, uncleanable: this.#failures.size }
+  }
+
+  start(): void {
+    this.#leading = new AbortController()
+  }
+
+  stop(): void {
+    this.#leading?.abort()
+    this.#leading = undefined
+    this.#failures.clear()
+  }
+
+  check(): void {
+    const { clock, onFatal } = this.#options
+    const [signal, startMs] = [this.#leading?.signal, clock.now()]
+    if (signal === undefined || this.#isRunning || startMs < this.#restUntilMs) return
+    this.#isRunning = true
+    void this.#round(signal)
+      .catch((error: unknown) => signal.aborted || onFatal(error))
+      .finally(() => {
+        this.#isRunning = false
+        this.#restUntilMs = clock.now() + Math.min(REST_MS_MAX, clock.now() - startMs)
+      })
+  }
+
+  async #round(signal: AbortSignal): Promise<void> {
+    const { clock, machine, timeMs } = this.#options
+    const failures = new Map<string, Failure>()
+    const slice = new TimeSlice(clock)
+    let [config, settings] = ['', cleanerSettingsOf('')]
+    for (const view of machine.streams.cleanable()) {
+      if (view.stream.config !== config)
+        [config, settings] = [view.stream.config, cleanerSettingsOf(view.stream.config)]
+      const due = view.partition.unmigrated === undefined ? dueWork(view, settings, timeMs()) : undefined
+      if (due === undefined || (due.pass ?? due.closeAt) !== undefined) {
+        const key = `${view.stream.id} ${view.number}`
+        const failure = await this.#attempt(view, this.#stepsOf(view, due, signal), this.#failures.get(key), signal)
+        if (failure !== undefined) failures.set(key, failure)
+      }
+      if (slice.isOver) {
+        await nextTurn(clock)
+        slice.begin()
+      }
+      if (signal.aborted) return
+    }
+    this.#failures = failures
+  }
+
+  /** Yields the commands for the work that is due, or without that for the partition's migration. */
+  async *#stepsOf(
+    view: CleaningView,
+    due: ReturnType<typeof dueWork> | undefined,
+    signal: AbortSignal,
+  ): AsyncGenerator<CleanerStep> {
+    const { clock, entries, reader } = this.#options
+    if (due === undefined) return yield* migrationSteps(view, entries)
+    if (due.closeAt !== undefined) yield { type: 'closeSegment', end: due.closeAt }
+    if (due.pass === undefined) return
+    const read: typeof reader.read = (...wanted) => {
+      signal.throwIfAborted()
+      return reader.read(...wanted)
+    }
+    yield* new Pass({ clock, reader: { read } }, view, due.pass).steps()
+    this.#passes++
+  }
+
+  /** Runs the steps, unless the partition's last failure is recent. Resolves with its failure, if it has one now. */
+  async #attempt(
+    view: CleaningView,
+    steps: AsyncIterable<CleanerStep>,
+    last: Failure | undefined,
+    signal: AbortSignal,
+  ): Promise<Failure | undefined> {
+    const { clock, logger } = this.#options
+    if (last !== undefined && clock.now() < last.untilMs) return last
+    try {
+      await this.#run(view, steps, signal)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof MeshError) || signal.aborted) throw error
+      if (this.#revisionOf(view) === undefined) return undefined
+      logger.warn('a partition of a compacted topic cannot be cleaned', {
+        stream: view.stream.name,
+        partition: view.number,
+        reason: error.message,
+      })
+      const backoffMs = last === undefined ? BACKOFF_MS_MIN : Math.min(BACKOFF_MS_MAX, 2 * last.backoffMs)
+      return { backoffMs, untilMs: clock.now() + backoffMs }
+    }
+  }
+
+  /** Proposes the steps one by one, and stops at the first one that does not take effect. */
+  async #run(view: CleaningView, steps: AsyncIterable<CleanerStep>, signal: AbortSignal): Promise<void> {
+    const { clock, group, propose, random, reach } = this.#options
+    const target = { stream: view.stream.name, streamId: view.stream.id, partition: view.number }
+    let { revision } = view.cleaning
+    for await (const step of steps) {
+      if (!(await this.#hasSpace(bytesWrittenBy(step)))) throw new MeshError('DiskFull', 'the disks have no room for a new segment')
+      if (signal.aborted) return
+      // A random revision tells this command apart from a delayed one of an earlier pass.
+      const nextRevision = Math.floor(random() * 2 ** 48)
+      propose(encodeNodeCommand(group, { ...step, ...target, revision, nextRevision }))
+      const deadlineMs = clock.now() + COMMAND_MS
+      for (let ms = 1; this.#revisionOf(view) === revision && clock.now() < deadlineMs && !signal.aborted; ms *= 2) {
+        await pause(clock, Math.min(ms, POLL_MS_MAX), signal)
+      }
+      if (signal.aborted || this.#revisionOf(view) !== nextRevision) return
+      revision = nextRevision
+      const written = 'first' in step ? view.partition.segmentAt(step.first) : undefined
+      if (written !== undefined) await reach(written)
+    }
+  }
+
+  async #hasSpace(bytes: number): Promise<boolean> {
+    const { space } = this.#options
+    return bytes === 0 || !space.isShortFor(bytes) || (bytes <= RESERVE_BYTES_MAX && (await space.fitsInSegments(bytes)))
+  }
+
+  /** Returns undefined if the stream was deleted, or is no longer compacted. */
+  #revisionOf({ stream, number }: CleaningView): number | undefined {
+    const current = this.#options.machine.streams.cleaning(stream.name, number)
+    return current?.stream === stream ? current.cleaning.revision : undefined
+  }
+}
+
+function bytesWrittenBy(step: CleanerStep): number {
+  if (step.type === 'migrateRows') return step.rows.reduce((sum, [bytes]) => sum + bytes, 0)
+  return step.type === 'rewriteSegments' ? step.recordBytes : 0
+}

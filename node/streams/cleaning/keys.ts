@@ -1,0 +1,50 @@
+/** Decides which key a message of a compacted stream replaces, and whether it deletes that key. */
+import { bodyOffsetOf } from '../../../wire/message/raw-message.ts'
+import { Tag } from '../../../wire/values/tokens.ts'
+import type { CleaningView } from '../../machine/index.ts'
+import { isKafkaMessage, messageKeyOf } from '../../record-batches/message.ts'
+import { decodeBatch } from '../../record-batches/stored-batch.ts'
+import type { StoredRange } from '../record.ts'
+
+export interface KeyedMessage {
+  readonly offset: number
+  /** Undefined if the message replaces no other, and is never replaced. */
+  readonly key: string | undefined
+  readonly isTombstone: boolean
+}
+
+/**
+ * A message of another protocol that has no key uses its topic, unless it is older than the stream's compaction. A null
+ * value deletes its key only in the Kafka topic that it was produced to, and not in other streams that are bound to it.
+ */
+export function keyOfMessage(
+  view: CleaningView,
+  offset: number,
+  { key, topic }: { readonly key?: string | undefined; readonly topic: string },
+  message: Uint8Array,
+): KeyedMessage {
+  const isOwnRecord = topic === view.stream.name && isKafkaMessage(message)
+  if (key !== undefined) return { offset, key, isTombstone: isOwnRecord && message[bodyOffsetOf(message)] === Tag.nil }
+  return { offset, key: isOwnRecord || offset < view.cleaning.compactedFrom ? undefined : topic, isTombstone: false }
+}
+
+/** Lists the records of a stored batch that begins at the offset `first`. */
+export function keysOfBatch(first: number, stored: Uint8Array): KeyedMessage[] {
+  const batch = decodeBatch(stored)
+  const keys: KeyedMessage[] = []
+  for (let number = 0; number < batch.count; number++) {
+    const { key, value } = batch.record(number)
+    const offset = first + batch.offsetDelta(number)
+    keys.push({
+      offset,
+      key: key === null ? undefined : messageKeyOf(key),
+      isTombstone: key !== null && value === null,
+    })
+  }
+  return keys
+}
+
+export function keysOfRange(view: CleaningView, { offset, envelope, messages, batch }: StoredRange): KeyedMessage[] {
+  if (batch !== undefined) return keysOfBatch(offset, batch)
+  return messages!.map((message, i) => keyOfMessage(view, offset + i, envelope, message))
+}

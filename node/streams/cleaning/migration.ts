@@ -1,0 +1,44 @@
+/** The leader's part in migrating a compacted stream of machine version 5 (node/machine/delivery/migration.ts). */
+import { MeshError } from '../../../wire/errors.ts'
+import {
+  type CleanerStep,
+  type CleaningView,
+  envelopeOf,
+  isPlaceholder,
+  MIGRATED_ROWS_MAX,
+  type RowDetails,
+} from '../../machine/index.ts'
+import { LogWindow, type SealSource } from '../seal-pages.ts'
+
+/** A step ends when its messages have this size, or its command has this many characters of topics. */
+const STEP_BYTES_MAX = 16 * 1024 * 1024
+const STEP_CHARS_MAX = 256 * 1024
+
+/**
+ * Yields the commands that seal the partition's rows. The caller may continue only if the previous one has taken
+ * effect. Rejects with Overloaded at a message that this node's log lacks.
+ */
+export async function* migrationSteps(
+  { partition }: CleaningView,
+  entries: SealSource['entries'],
+  rowsMax = MIGRATED_ROWS_MAX,
+): AsyncGenerator<CleanerStep> {
+  const log = new LogWindow(entries)
+  while (partition.unmigrated !== undefined) {
+    const first = Math.max(partition.first, partition.segments.find(isPlaceholder)!.first)
+    const rows: RowDetails[] = []
+    let [bytes, characters] = [0, 0]
+    for (const { offset, index, position } of partition.unmigrated.from(first)) {
+      if (!log.covers(index)) await log.moveTo(index)
+      const logged = log.find({ index, position, count: 1 })
+      if (logged === undefined) throw new MeshError('Overloaded', `the log of this node lacks the offset ${offset}`)
+      const { key, topic, exchange = null, priority = null } = envelopeOf(logged.frame, logged.row)
+      const size = logged.frame.size(logged.row)
+      rows.push([size, key !== undefined, topic, exchange, priority])
+      bytes += size
+      characters += topic.length + (exchange?.length ?? 0)
+      if (rows.length === rowsMax || bytes >= STEP_BYTES_MAX || characters >= STEP_CHARS_MAX) break
+    }
+    yield { type: 'migrateRows', first, rows }
+  }
+}

@@ -1,0 +1,102 @@
+/** Decides from a topic's configs when a partition is cleaned, and up to which offset. */
+import type { CleaningView } from '../../machine/index.ts'
+
+/**
+ * Without `segment.ms`, a segment is closed after this time. If no config says when to clean, it is also the least
+ * time for which a replaced record stays, so that consumers near the end see every update.
+ */
+const DEFAULT_DELAY_MS = 5 * 60_000
+
+export interface CleanerSettings {
+  readonly lagMsMin: number
+  /** The lag that applies unless the cleaning is urgent. */
+  readonly usualLagMs: number
+  readonly lagMsMax: number
+  readonly deleteRetentionMs: number
+  readonly dirtyRatioMin: number
+  readonly segmentMs: number
+  readonly segmentBytes: number
+}
+
+/** Reads Kafka's topic configs from a stream's `config`. Any client may have stored it, so invalid values are ignored. */
+export function cleanerSettingsOf(config: string): CleanerSettings {
+  const configs = parse(config)
+  const numberOf = (name: string) => {
+    const text = configs?.[name]
+    return typeof text === 'string' && text.trim() !== '' && Number(text) >= 0 ? Number(text) : undefined
+  }
+  const given = [
+    'min.compaction.lag.ms',
+    'max.compaction.lag.ms',
+    'min.cleanable.dirty.ratio',
+    'segment.ms',
+    'segment.bytes',
+  ].map(numberOf)
+  const [
+    lagMsMin = 0,
+    lagMsMax = Number.POSITIVE_INFINITY,
+    dirtyRatioMin = 0.5,
+    segmentMs = DEFAULT_DELAY_MS,
+    segmentBytes = 2 ** 30,
+  ] = given
+  const usualLagMs = given.every((value) => value === undefined) ? DEFAULT_DELAY_MS : lagMsMin
+  const deleteRetentionMs = numberOf('delete.retention.ms') ?? 86_400_000
+  return { lagMsMin, usualLagMs, lagMsMax, deleteRetentionMs, dirtyRatioMin, segmentMs, segmentBytes }
+}
+
+function parse(config: string): Readonly<Record<string, unknown>> | null {
+  try {
+    return config === '' ? null : JSON.parse(config)
+  } catch {
+    return null
+  }
+}
+
+/** A pass removes the replaced and aborted messages below `end`, and the tombstones below `expiredTo`. */
+export interface PassPlan {
+  readonly end: number
+  readonly expiredTo: number
+}
+
+/** Returns what is due at the machine time `nowMs`: a pass, the closing of the last segment, both or neither. */
+export function dueWork(
+  view: CleaningView,
+  settings: CleanerSettings,
+  nowMs: number,
+): { readonly closeAt?: number; readonly pass?: PassPlan } {
+  const { partition, cleaning, isUrgent } = view
+  const { first, stable, segments, tail } = partition
+  const lagMs = isUrgent ? settings.lagMsMin : settings.usualLagMs
+  const ageAt = (offset: number) =>
+    nowMs - (partition.segmentAt(offset)?.firstMs ?? tail.range(tail.numberAt(offset)).timeMs)
+  const dirtyFrom = Math.max(first, cleaning.cleanedTo)
+  // The active part is the tail, with the last segment if that may still grow.
+  const activeFrom = Math.max(first, cleaning.closedTo, segments.at(-1)?.first ?? 0)
+  const rolls =
+    activeFrom < stable &&
+    (isUrgent ||
+      ageAt(activeFrom) >= Math.min(lagMs + settings.segmentMs, settings.lagMsMax) ||
+      bytesBelow(view, stable) - bytesBelow(view, activeFrom) >= settings.segmentBytes)
+  const oldEnd = partition.offsetAfter(nowMs - lagMs)
+  const end = Math.min(stable, oldEnd, rolls ? stable : activeFrom)
+  const isDirty =
+    end > dirtyFrom &&
+    (isUrgent ||
+      ageAt(dirtyFrom) >= settings.lagMsMax ||
+      bytesBelow(view, dirtyFrom) <= (1 - settings.dirtyRatioMin) * bytesBelow(view, end))
+  const horizon = cleaning.horizons.findLast(({ sinceMs }) => sinceMs + settings.deleteRetentionMs <= nowMs)
+  // The last record stays even if it is a tombstone, since many consumers read until they get the last offset.
+  const expiredTo = horizon === undefined ? 0 : Math.max(0, Math.min(horizon.end, oldEnd, partition.readableEnd - 1))
+  if (isDirty) return { ...(end > cleaning.closedTo && { closeAt: end }), pass: { end, expiredTo } }
+  if (expiredTo > Math.max(first, cleaning.expiredTo)) return { pass: { end: cleaning.cleanedTo, expiredTo } }
+  // A segment that keeps growing would never be older than the lag.
+  const holdsBack = rolls && activeFrom < tail.first && oldEnd <= activeFrom && ageAt(activeFrom) >= lagMs
+  return holdsBack ? { closeAt: tail.first } : {}
+}
+
+/** Estimates the size of the partition's messages below `end`. */
+function bytesBelow({ partition: { segments, tail } }: CleaningView, end: number): number {
+  let sum = end > tail.first ? tail.oldest(tail.numberAt(end)).bytes : 0
+  for (const { first, next, bytes } of segments) sum += bytes * Math.min(1, Math.max(0, (end - first) / (next - first)))
+  return sum
+}
