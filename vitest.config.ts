@@ -65,6 +65,7 @@ const projects = [
     include: files(
       'replica/send-window',
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
+      'streams/cleaning/{crashes,random}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
       'machine/{redis,quotas,kafka/producers}/random',

@@ -9,6 +9,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { MeshmqBroker } from './brokers/meshmq.ts'
 import { readBuild } from './build.ts'
+import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
@@ -37,7 +38,10 @@ type RowRun = (bench: Bench) => Promise<Row | Row[]>
 
 const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
 
-function rowsOf(workload: Exclude<WorkloadName, ProtocolName | 'partitions'>, options: BenchOptions): RowRun[] {
+function rowsOf(
+  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction'>,
+  options: BenchOptions,
+): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
   switch (workload) {
     case 'failover':
@@ -102,6 +106,7 @@ async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: 
   if (isProtocol(name))
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
   else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)
+  else if (name === 'compaction') yield* tryRows(name, () => compactionRows(options, stopped), stopped)
   else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)
 }
 

@@ -44,6 +44,8 @@ export interface PageStoreOptions {
    * counted. The log still has these messages, so the pages do not count as lost.
    */
   readonly isHeldBack: (name: string, end: number) => boolean
+  /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
+  readonly isReplaced: (name: string) => boolean
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
   /** Frees disk space by removing files that are no longer needed. Resolves with false if there are none. */
@@ -271,7 +273,7 @@ export class PageStore {
   }
 
   #noteLoss(name: string, page: number, { isIntact }: ReadPages): void {
-    if (!isIntact.includes(false) || this.#lost.has(name)) return
+    if (!isIntact.includes(false) || this.#lost.has(name) || this.#options.isReplaced(name)) return
     this.#lost.add(name)
     const what = 'no member has these pages of a stream: their messages are lost, unless a copy of the file is put back'
     this.#options.logger.error(what, { name, page: page + isIntact.indexOf(false) })

@@ -46,7 +46,7 @@ const ANSWER_MS = 1_500
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
 export interface StreamSegmentsOptions
-  extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'reclaim'>,
+  extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'isReplaced' | 'reclaim'>,
     Pick<ScrubberOptions, 'log'>,
     Pick<SealerOptions, 'entries' | 'onProgress' | 'onStallEnded'> {
   readonly own: string
@@ -100,7 +100,16 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const onFatal = this.#onFatal
     this.#options = options
     const [isHeldBack, reclaim] = [this.#isHeldBack, () => this.#reclaim()]
-    this.pages = new PageStore({ ...options, others, isHeldBack, reclaim, signal: this.#stop.signal, onFatal })
+    const isReplaced = (name: string) => this.#replaced.some((each) => each.name === name)
+    this.pages = new PageStore({
+      ...options,
+      others,
+      isHeldBack,
+      isReplaced,
+      reclaim,
+      signal: this.#stop.signal,
+      onFatal,
+    })
     const [isAlone, onWrongSize] = [() => others().length === 0, this.#onWrongSize]
     const onLost = ({ segment }: Seal) => this.pages.markLostRanges(segment.name)
     this.#sealer = new Sealer({ ...options, pages: this.pages, others, isAlone, onWrongSize, onLost, onFatal })

@@ -95,11 +95,6 @@ const fillers = {
     perEntry: 1_000,
     add: ({ commands }, items) => commands([declaration(nameOf(items[0]!), { bind: items.map(nameOf) })]),
   },
-  compactedKeys: {
-    perEntry: 4_000,
-    prepare: ({ declare }) => declare('c', { compacted: true }),
-    add: ({ apply, frameOf }, items) => apply(frameOf(items.map(nameOf), { stream: 'c' })),
-  },
   redisGroups: {
     perEntry: 100,
     add: ({ redis }, items) =>
@@ -205,10 +200,8 @@ it('The limit storeKeys can be reserved up to its highest value', () => {
 const VALUE_BYTES = 16 * 1024 * 1024
 const KEY = 'key-0000'
 
-it.for([
-  ['storeBytes', { latest: true, maxKeys: 1, maxBytes: VALUE_BYTES }],
-  ['compactedBytes', { compacted: true }],
-] as const)('The limit %s holds its highest value', ([name, settings]) => {
+it('The limit storeBytes holds its highest value', () => {
+  const [name, settings] = ['storeBytes', { latest: true, maxKeys: 1, maxBytes: VALUE_BYTES }] as const
   const scene = highestScene(name)
   const { client, commands, apply, world } = scene
   const streams = Array.from({ length: clusterLimits[name].highest / VALUE_BYTES }, (_, i) => nameOf(i))

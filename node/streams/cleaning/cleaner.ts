@@ -164,7 +164,8 @@ export class Cleaner {
     const target = { stream: view.stream.name, streamId: view.stream.id, partition: view.number }
     let { revision } = view.cleaning
     for await (const step of steps) {
-      if (!(await this.#hasSpace(bytesWrittenBy(step)))) throw new MeshError('DiskFull', 'the disks have no room for a new segment')
+      if (!(await this.#hasSpace(bytesWrittenBy(step))))
+        throw new MeshError('DiskFull', 'the disks have no room for a new segment')
       if (signal.aborted) return
       // A random revision tells this command apart from a delayed one of an earlier pass.
       const nextRevision = Math.floor(random() * 2 ** 48)
@@ -182,7 +183,9 @@ export class Cleaner {
 
   async #hasSpace(bytes: number): Promise<boolean> {
     const { space } = this.#options
-    return bytes === 0 || !space.isShortFor(bytes) || (bytes <= RESERVE_BYTES_MAX && (await space.fitsInSegments(bytes)))
+    return (
+      bytes === 0 || !space.isShortFor(bytes) || (bytes <= RESERVE_BYTES_MAX && (await space.fitsInSegments(bytes)))
+    )
   }
 
   /** Returns undefined if the stream was deleted, or is no longer compacted. */

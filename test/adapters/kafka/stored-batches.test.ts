@@ -197,7 +197,6 @@ describe('a batch is converted to single messages', () => {
     return sealed(batch)
   }
   it.each([
-    ['if the topic is compacted', { 'cleanup.policy': 'compact' }],
     ['if the topic assigns the timestamps', { 'message.timestamp.type': 'LogAppendTime' }],
     ['if the topic is to be uncompressed', { 'compression.type': 'uncompressed' }],
   ])('%s', async (_, configs) => {

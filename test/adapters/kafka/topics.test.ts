@@ -89,14 +89,15 @@ describe('a topic', () => {
     expect(await configsOf(client, topic)).toEqual(wanted)
   })
 
-  it('can become compacted only while it is empty', async () => {
+  it('can gain and lose compaction', async () => {
     const [client, topic] = [await wireClientOf(mesh()), newName()]
     await client.createTopic(topic, 2)
     expect(await change(client, topic, 'cleanup.policy', 'compact', 2)).toBe(0)
     expect(await configsOf(client, topic)).toEqual({ 'cleanup.policy': 'delete,compact' })
     expect((await client.produce(topic, ['no key'])).errorCode).toBe(Code.invalidRecord)
     await client.produce(topic, [{ key: 'k', value: 'v' }], { partition: 1 })
-    expect(await change(client, topic, 'cleanup.policy', 'compact', 3)).toBe(Code.invalidConfig)
+    expect(await change(client, topic, 'cleanup.policy', 'compact', 3)).toBe(0)
+    expect((await client.produce(topic, ['no key'])).errorCode).toBe(0)
   })
 
   it('drops old keys with compact,delete, and sends no tombstones for them', async () => {

@@ -26,12 +26,12 @@ export interface Kafka {
 }
 
 /** `ports` are two: for clients, and for the controller. */
-export async function startKafka(ports: readonly number[]): Promise<Kafka> {
+export async function startKafka(ports: readonly number[], overrides: Record<string, number> = {}): Promise<Kafka> {
   if (!existsSync(JARS)) throw new Error('Kafka is missing: run `node scripts/install-programs.js kafka`')
   const [port, controllerPort] = ports as [number, number]
   const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-kafka-'))
   const file = path.join(folder, 'server.properties')
-  const settings = Object.entries(settingsOf(port, controllerPort, path.join(folder, 'data')))
+  const settings = Object.entries({ ...settingsOf(port, controllerPort, path.join(folder, 'data')), ...overrides })
   writeFileSync(file, settings.map(([name, value]) => `${name}=${value}\n`).join(''))
   const format = ['kafka.tools.StorageTool', 'format', '--cluster-id', CLUSTER_ID, '--config', file]
   await promisify(execFile)('java', [...JAVA_OPTIONS, ...format])

@@ -6,11 +6,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { describe, isCommitting } from './groups.ts'
 import { commitOffsets } from './offsets.ts'
-import { CLOCK_TIME, deleteRecords, fetch, listOffsets, readPartition } from './partitions.ts'
+import { CLOCK_TIME, listOffsets, readPartition } from './partitions.ts'
 import { produce } from './produce.ts'
 import type { Side } from './side.ts'
 import { PLACES, type Step, TOPICS } from './step.ts'
-import { alterConfigs, changeConfigs, policyOf } from './topics.ts'
 import { isTransactional } from './transactions.ts'
 
 export interface Answers {
@@ -28,42 +27,6 @@ interface Difference {
 }
 
 export const differences: readonly Difference[] = [
-  {
-    title: '`cleanup.policy` can gain or lose `compact` only while the topic is empty',
-    excludes: async (step, kafka) => {
-      const args = alterConfigs.argsOf(step) ?? changeConfigs.argsOf(step)
-      if (args === undefined) return false
-      const isReset = step.api === 'AlterConfigs' && (await isCompacted(kafka, args.topic))
-      if (!isReset && !args.configs.some(([name]) => name === 'cleanup.policy')) return false
-      const client = await kafka.client()
-      const ends = [0, 1, 2].map((partition) => client.offsetAt(kafka.name(args.topic), -1, { partition }))
-      return (await Promise.all(ends)).some(({ offset }) => offset > 0)
-    },
-  },
-  {
-    title: 'Aborted records leave a compacted topic at once',
-    explains: async ({ step, kafka, meshmq }, side) => {
-      const place = (fetch.argsOf(step) ?? listOffsets.argsOf(step))?.place
-      if (place === undefined || typeof kafka === 'number' || !(await isCompacted(side, place[0]!))) return false
-      const aborted = await abortedOffsets(side, place)
-      const { offset, records } = kafka as { offset: number; records: [number][] }
-      if (step.api === 'ListOffsets') return aborted.includes(offset)
-      return isDeepStrictEqual(meshmq, {
-        ...(kafka as object),
-        records: records.filter(([at]) => !aborted.includes(at)),
-      })
-    },
-  },
-  {
-    title: 'In a compacted topic, deleting records stops at an open transaction',
-    excludes: async (step, kafka) => {
-      for (const place of deleteRecords.argsOf(step)?.places ?? []) {
-        const isOpen = [...kafka.producers.values()].some(({ written }) => written.has(place))
-        if (isOpen && (await isCompacted(kafka, place[0]!))) return true
-      }
-      return false
-    },
-  },
   {
     // Which record has the latest append time also depends on the clock.
     title: 'A search by time finds neither markers nor deleted records',
@@ -142,20 +105,8 @@ export const differences: readonly Difference[] = [
   },
 ]
 
-async function isCompacted(side: Side, topic: string): Promise<boolean> {
-  return (await policyOf(side, topic)).includes('compact')
-}
-
 /** The offsets of the records that a consumer gets. */
 async function offsetsOf(side: Side, place: string, isolationLevel: number): Promise<number[]> {
   const read = await readPartition(side, { place, offset: 'first', isolationLevel })
   return typeof read === 'number' ? [] : read.records.map(([offset]) => offset)
-}
-
-async function abortedOffsets(side: Side, place: string): Promise<number[]> {
-  const committed = await readPartition(side, { place, offset: 'first', isolationLevel: 1 })
-  if (typeof committed === 'number') return []
-  const all = await offsetsOf(side, place, 0)
-  // Above the stable offset, an aborted record cannot be told from an open one.
-  return all.filter((offset) => offset < committed.stable && !committed.records.some(([each]) => each === offset))
 }

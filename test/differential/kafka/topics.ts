@@ -26,7 +26,10 @@ const stored = Object.keys(settings).filter((name) => !(name in effective))
 
 function drawConfig(random: Random): Config {
   if (random.chance(0.4)) {
-    return [random.pick(stored), random.pick(VALUES)]
+    const [name, value] = [random.pick(stored), random.pick(VALUES)]
+    // No cleaner may run during a sequence. compaction.test.ts compares the cleaners.
+    const startsCleaner = ['segment.ms', 'max.compaction.lag.ms'].includes(name) && Number(value) >= 1
+    return [name, startsCleaner ? '2000000' : value]
   }
   const name = random.pick(Object.keys(effective))
   return [name, random.pick(effective[name]!)]

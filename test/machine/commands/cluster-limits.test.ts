@@ -28,11 +28,6 @@ const store = ({ client }: Scene, i: number) =>
   client.control({ type: 'declareStream', stream: `k${i}`, retention: {}, latest: true, maxKeys: 10, maxBytes: 10 })
 const put = ({ redis }: Scene, i: number) => redis({ type: 'put', name: `k${i}`, count: 1 })
 
-function compact({ world, declare, frameOf }: Scene, i: number) {
-  declare('c', { compacted: true })
-  return world.apply(frameOf([`k${i}`], { stream: 'c' }))
-}
-
 function commit({ client }: Scene, i: number) {
   const offsets = [{ stream: 's', partition: 0, offset: 0, metadata: '' }]
   return client.control({ type: 'commitOffsets', group: `g${i}`, member: '', generation: -1, offsets })
@@ -45,8 +40,6 @@ const uses: Record<Exclude<LimitName, 'transactionMs'>, (scene: Scene, i: number
   streamBindings: ({ client }, i) => client.control({ type: 'bindStream', stream: 's', pattern: `p${i}` }),
   storeKeys: store,
   storeBytes: store,
-  compactedKeys: compact,
-  compactedBytes: compact,
   redisKeys: put,
   redisBytes: put,
   redisGroups: ({ redis }, i) => redis({ type: 'createGroup', name: 's', group: `g${i}`, creates: false }),

@@ -651,8 +651,13 @@ export const invariants: readonly Invariant[] = [
         const isFound = keyRows.every(({ key, offset }) => keys!.get(key) === offset)
         if (!isFound || keyRows.length !== (keys?.rows.size ?? 0)) yield `the keys of '${name}'`
         const isDue = ageCheck.atMs <= state.timeMs + 1
-        for (const { compacted: latest, stable, next } of stream.partitions) {
-          if ((latest !== undefined) !== (stream.kind === 'compacted' || maxBytes > 0)) yield `the kind of '${name}'`
+        for (const { compacted: latest, stable, next, cleaning, segments, unmigrated } of stream.partitions) {
+          const isCleaned = stream.kind === 'compacted' && state.rules.cleansSegments
+          const placeholders = segments.filter(({ pages }) => pages === 0).length
+          if (isCleaned !== (cleaning?.isActive ?? false) || placeholders !== Number(unmigrated !== undefined))
+            yield `the cleaning of '${name}'`
+          if ((latest !== undefined) !== ((stream.kind === 'compacted' && !isCleaned) || maxBytes > 0))
+            yield `the kind of '${name}'`
           if (latest === undefined) continue
           const rows = [...latest.rows.from(0)]
           const values = rows.filter((row) => latest.get(row.key) === row)

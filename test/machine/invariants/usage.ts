@@ -22,7 +22,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   const addLogged = ({ payer, bytes, count }: LoggedRange) => add(payer, 'diskBytes', bytes + OVERHEAD * count)
   const cluster = { keys: 0, storeBytes: 0 }
   for (const stream of state.streams.values()) {
-    const { creator, partitions, bindings, delays, kind, name } = stream
+    const { creator, partitions, bindings, delays, name } = stream
     const delayed = Object.values(delays).flatMap(({ ranges }) => ranges.toArray())
     for (const [quota, count] of sharesOf(stream, delayed)) {
       cluster[quota] += count
@@ -43,7 +43,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
       for (const row of compacted?.rows.from(0) ?? []) {
         if (compacted!.get(row.key) !== row && row.offset < (compacted!.oldestPending?.offset ?? Infinity)) continue
         add(row.payer, 'diskBytes', row.bytes + OVERHEAD)
-        const prefix = kind === 'compacted' ? 'compacted' : name === VALUE_STORE ? 'redis' : undefined
+        const prefix = name === VALUE_STORE ? 'redis' : undefined
         if (prefix !== undefined) add(row.payer, `${prefix}Keys`, 1)
         if (prefix !== undefined) add(row.payer, `${prefix}Bytes`, row.bytes)
       }

@@ -20,9 +20,7 @@ export function paysForDisk(model: ModelState, user: string | undefined): boolea
 
 /** The user, if its messages and values are attributed to it. */
 export function payerOf(model: ModelState, user: string | undefined): string | undefined {
-  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis|compacted)(Keys|Bytes)$/.test(name))
-    ? user
-    : undefined
+  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$/.test(name)) ? user : undefined
 }
 
 export function chargeOf(model: ModelState, user: string | undefined, size: number): ModelCharge | undefined {
@@ -123,7 +121,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
     ),
     // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
-    ...{ compactedKeys: 0, compactedBytes: 0, producers: 0 },
+    producers: 0,
     ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
   }
 }

@@ -298,7 +298,7 @@ export function setUser(
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
   if (
     model.machineVersion < 6 &&
-    Object.keys(quotas).some((quota) => /^(disk|stream|compacted|redis|committed|producers)/.test(quota))
+    Object.keys(quotas).some((quota) => /^(disk|stream|redis|committed|producers)/.test(quota))
   )
     return rejected('Validation')
   if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')

@@ -1,7 +1,6 @@
 /** The quotas for what Redis and Kafka keep. The machine is restored from a checkpoint after every entry. */
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../../wire/redis/operations.ts'
-import { DELETION } from '../kafka/producers/client.ts'
 import { plain } from '../kafka/producers/scene.ts'
 import { type Client, codeOf, resultOf, World } from '../support/world.ts'
 import { quotaScene, SIZE } from './scene.ts'
@@ -47,26 +46,6 @@ describe('Redis', () => {
 })
 
 describe('Kafka', () => {
-  it.each([
-    ['compactedKeys', 2],
-    ['compactedBytes', 2 * (SIZE + 1)],
-  ] as const)('%s stops the writer, who can still overwrite and delete', (quota, most) => {
-    const { declare, send, ann, bob, used } = quotaScene({ [quota]: most })
-    declare('c', { compacted: true })
-    const write = (keys: Parameters<typeof send>[0], from = ann) => send(keys, { stream: 'c', from, size: SIZE })
-    expect([write(['a', 'b']), write(['c']), write(['a']), write(['c'], bob)]).toEqual([0, 'LimitExceeded', 2, 3])
-    expect([write([{ key: 'a', keyWrite: DELETION }]), used(quota)]).toEqual([4, most / 2])
-    ann.control({ type: 'deleteStream', stream: 'c' })
-    expect(used(quota)).toBe(0)
-  })
-
-  it('many updates of one key in a batch count as one key', () => {
-    const { declare, send, ann, used } = quotaScene({ compactedKeys: 1 })
-    declare('c', { compacted: true })
-    const write = (keys: string[]) => send(keys, { stream: 'c', from: ann })
-    expect([write(['a', 'b']), write(['k', 'k', 'k']), used('compactedKeys')]).toEqual(['LimitExceeded', 0, 1])
-  })
-
   it('a transaction leaves room for the copies that its commit adds', () => {
     const { client, transactional, ann, used, world } = quotaScene({ diskBytes: 2_000 })
     for (const queue of ['a', 'b', 'c', 'd']) client.queue(queue, 's')
@@ -82,18 +61,6 @@ describe('Kafka', () => {
     const { client, send, ann, bob } = quotaScene({ diskBytes: 2 ** 40 }, new World())
     for (let i = 0; i < 200; i++) client.queue(`q${i}`, 's')
     expect([ann, bob].map((from) => send(8_000, { from }))).toEqual(['PayloadTooLarge', 0])
-  })
-
-  it('overwrites in an open transaction, which keeps all their values, end beyond twice the quota', () => {
-    const { declare, transactional, ann, used } = quotaScene({ compactedKeys: 1 })
-    declare('c', { compacted: true })
-    const producer = transactional('a', 60_000, ann)
-    const write = () => producer.send(['k'], { stream: 'c' })
-    write()
-    producer.end(true)
-    expect([write(), write(), write()]).toEqual([2, 3, 'LimitExceeded'])
-    producer.end(true)
-    expect(used('compactedKeys')).toBe(1)
   })
 
   it("producers counts partitions too, and makes room by forgetting only the user's own idle producers", () => {

@@ -174,7 +174,8 @@ export class Coverage {
   readonly missing = new Set([
     ...acceptedRows(),
     ...ALL_VERSIONS.flatMap((from) => ALL_VERSIONS.filter((to) => to >= from).map((to) => versionsText(from, to))),
-    ...pairsOf([...sectionNames.keys()]),
+    // Only machine version 5 writes `compactedPartitions`. The tests of the migration restore that section.
+    ...pairsOf([...sectionNames.keys()].filter((section) => section !== Section.compactedPartitions)),
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
     ...Object.keys(scheduleStates),
@@ -184,7 +185,7 @@ export class Coverage {
     // The model knows neither Redis nor Kafka's producers. quotas/random.test.ts reaches their quotas.
     ...texts(
       'a rejection by the quota for',
-      QUOTAS.filter((quota) => !/^(redis|compacted|producers)/.test(quota)).map((quota) => quotaNouns[quota]),
+      QUOTAS.filter((quota) => !/^(redis|producers)/.test(quota)).map((quota) => quotaNouns[quota]),
     ),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
     ...texts('a receipt with the problem', Object.values(Unsettled)),

@@ -3,6 +3,7 @@
  * as the log is written, from tables with a row for each command (commands.ts), setting and attribute (settings.ts).
  */
 
+import type { CleanerStep } from '../../../node/machine/entry/cleaner-command.ts'
 import type { NodeCommand } from '../../../node/machine/index.ts'
 import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -215,8 +216,9 @@ function drawReport(random: Chooser, outcome: keyof typeof SettleOutcome): JobRe
   }
 }
 
+/** The cleaner's commands are drawn with the producers (kafka/producers/cleaner.ts), which have the compacted streams. */
 type NodeRows = {
-  readonly [T in NodeCommand['type']]: (
+  readonly [T in Exclude<NodeCommand['type'], CleanerStep['type']>]: (
     model: Model,
     random: Chooser,
   ) => Fields<Extract<NodeCommand, { type: T }>> | undefined

@@ -21,7 +21,7 @@ interface Reading {
 /** Returns the messages of each partition, read page by page. A gap is skipped. Sealed ones have no place in the log. */
 export function readAll(machine: Machine, name: string, reading: Reading = {}): ReadMessage[][] {
   const { identity, partitions, maxBytes, isCompacted } = machine.streams.info(name)!
-  if (isCompacted) return partitions.map((_, number) => readPartition(machine, name, number))
+  if (isCompacted && machine.version < 6) return partitions.map((_, number) => readPartition(machine, name, number))
   if (maxBytes !== undefined) return [readStore(machine, name, 0, 0, Infinity)!]
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])

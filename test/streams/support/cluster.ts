@@ -24,6 +24,8 @@ const STEPS_MAX = 200_000
 
 export interface ClusterSetup extends Partial<Pick<Swarm, 'nodes' | 'checkpointBytes' | 'trailingLogBytesMax'>> {
   readonly retention?: StreamOptions['retention']
+  /** The nodes stay at this machine version, until they are restarted with the release `present`. */
+  readonly heldBackAt?: number
 }
 
 export class Cluster {
@@ -40,7 +42,7 @@ export class Cluster {
   #clients = 0
   #appends = 0
 
-  private constructor({ nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0 }: ClusterSetup) {
+  private constructor({ nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0, heldBackAt }: ClusterSetup) {
     const { scheduler } = this
     const trace = new Trace(() => scheduler.now(), undefined)
     const installation = { program: presentProgram }
@@ -49,7 +51,11 @@ export class Cluster {
     this.network = new Network(scheduler, this.#random.fork(), trace)
     this.#world = {
       ids: this.#ids,
-      installations: { present: installation, heldBack: installation, released: installation },
+      installations: {
+        present: installation,
+        heldBack: { ...installation, machineVersionMax: heldBackAt },
+        released: installation,
+      },
       swarm: { ...drawSwarm(new Random(1)), ...timeouts, ...sizes, clockSkew: 0, upgrade: undefined },
       scheduler,
       network: this.network,
@@ -61,7 +67,7 @@ export class Cluster {
       onOutdated: () => {},
       onFailure: (error) => void this.#failures.push(error),
     }
-    for (let i = 0; i < nodes; i++) this.addNode()
+    for (let i = 0; i < nodes; i++) this.addNode().release = heldBackAt === undefined ? 'present' : 'heldBack'
   }
 
   static async start(setup: ClusterSetup = {}): Promise<Cluster> {

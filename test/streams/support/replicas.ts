@@ -30,6 +30,7 @@ export interface Setup {
   readonly partitions?: number
   readonly segmentBytes?: number
   readonly retention?: RetentionLimits
+  readonly version?: number
 }
 
 /** A message of a segment, or an offset that the reader reports as lost. */
@@ -54,10 +55,16 @@ export class Replicas extends World {
   /** The fatal errors of all nodes. */
   readonly failures: unknown[] = []
 
-  constructor({ nodes = 1, partitions = 1, segmentBytes = 16_384, retention = {} }: Setup = {}) {
+  constructor({
+    nodes = 1,
+    partitions = 1,
+    segmentBytes = 16_384,
+    retention = {},
+    version = MACHINE_VERSION,
+  }: Setup = {}) {
     super()
     this.nodes = Array.from({ length: nodes }, (_, i) => new Replica(`n${i + 1}`, this))
-    this.machine.raise(MACHINE_VERSION)
+    this.machine.raise(version)
     this.client = this.open()
     const command = { type: 'declareStream', stream: 's', retention, partitions, segmentBytes, bind: ['#'] } as const
     if (codeOf(this.client.control(command)) !== 'ok') throw new Error('the stream was not declared')
@@ -66,6 +73,7 @@ export class Replicas extends World {
   override applyBytes(entry: Uint8Array): Effect[] {
     const effects = super.applyBytes(entry)
     for (const effect of effects) {
+      if (effect.type === 'rewrite') for (const { segments } of this.nodes) segments.rewrite(effect)
       if (effect.type !== 'seal') continue
       this.seals.push(effect)
       for (const { segments } of this.nodes) segments.seal(effect)

@@ -1,6 +1,7 @@
 /** Looks for the confirmed messages: in the streams while the faults go on, and everywhere on the healed cluster. */
 import { Violation } from '../../simulation/violation.ts'
 import type { CheckContext } from '../final-checks/context.ts'
+import { checkTable } from './compaction.ts'
 import { checkReadable, type History, type Written } from './history.ts'
 import { groupPosition, readWithKafka, TRANSACTION_TIMEOUT_MS, useTopics } from './kafka.ts'
 import { consumeGroup, createGroup, readWithRedis, SHORT_TTL_MS } from './redis.ts'
@@ -47,6 +48,7 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
   const found: Written[] = []
   for (const { id, release } of nodes) {
     await runAt(cluster, history, `streams-${id}`, id, async (context) => {
+      for (const topic of history.tables.keys()) await checkTable(context, topic)
       const served: Protocol[] = release === 'released' ? ['sdk'] : protocols
       for (const stream of existing([...STREAMS, ...history.streams])) {
         const able = served.filter((protocol) => protocol !== 'redis' || !history.values.has(stream))

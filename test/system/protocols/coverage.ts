@@ -13,6 +13,7 @@ const operations = {
   deletedRecords: 550,
   lateBindings: 500,
   lateGroups: 450,
+  cleanedReads: 300,
   damagedSegments: 100,
   redisPipelines: 1_800,
   redisTransactions: 1_400,

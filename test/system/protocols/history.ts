@@ -28,6 +28,11 @@ export class History {
   readonly streams = new Set<string>()
   /** The names that a value of Redis may still have. Redis then sees the value, and not the stream. */
   readonly values = new Set<string>()
+  /** What was written to each compacted topic. */
+  readonly tables = new Map<
+    string,
+    { confirmed: Map<string, string | null>; unknown: Set<{ key: string; value: string | null }> }
+  >()
   /** The keys that must expire before the audit. */
   readonly expiring = new Set<string>()
   /** Sets of messages of which all or none are stored. */

@@ -11,6 +11,7 @@ import { type RunCounts, runSeed } from '../run.ts'
 import { damageSegments } from '../segment-damage.ts'
 import type { Swarm } from '../swarm.ts'
 import { audit, streamReader } from './audit.ts'
+import { tableWriter } from './compaction.ts'
 import type { ProtocolCounts } from './coverage.ts'
 import { History } from './history.ts'
 import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
@@ -46,6 +47,8 @@ const roles = {
 const ROLE_CHANCE = 0.7
 /** One seed in this many may have a publisher of SNS. */
 const SNS_SEEDS = 4
+/** One seed in this many may have a compacted topic. */
+const TABLE_SEEDS = 5
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -72,7 +75,8 @@ export async function runProtocolSeed(
         network.scheduler.after(random.exponential(DAMAGE_EVERY_MS), damage)
       }
       if (seed % DAMAGE_SEEDS === 0) network.scheduler.after(DAMAGE_EVERY_MS, damage)
-      for (const [name, role] of Object.entries(seed % SNS_SEEDS === 0 ? { ...roles, snsPublisher } : roles)) {
+      const rare = { ...(seed % SNS_SEEDS === 0 && { snsPublisher }), ...(seed % TABLE_SEEDS === 0 && { tableWriter }) }
+      for (const [name, role] of Object.entries({ ...roles, ...rare })) {
         if (!random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
           history.counts.failedCalls++

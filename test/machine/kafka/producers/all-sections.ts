@@ -1,6 +1,7 @@
 /** Adds to the state of a random log what fills all sections of a checkpoint that producers need. */
 import { Section } from '../../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../../node/machine/entry/entry.ts'
+import { encodeNodeCommand } from '../../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { type Restart, restart } from '../../random/restarts.ts'
 import { bytesOf } from '../../support/checkpoints.ts'
@@ -8,8 +9,8 @@ import { encodeFrameFor, entryOf, type TestFrame } from '../../support/frames.ts
 import { BOOT, opening } from './client.ts'
 
 export const PRODUCER_SECTIONS = [
-  ...[Section.transactionIds, Section.limits],
-  ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
+  ...[Section.transactionIds, Section.limits, Section.cleaning, Section.deleteHorizons],
+  ...[Section.streamConfigs, Section.transactionSpans, Section.producerTimers],
   ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
   ...[Section.transactionOffsets, Section.transactionRanges, Section.endpoints],
 ]
@@ -39,12 +40,39 @@ export function withProducers({ chunks }: Restart): Restart {
   const frames: TestFrame[] = [
     opening(2),
     ...commands.map((command, i): TestFrame => ({ kind: 'control', ...sender, sequence: 1 + i, command })),
-    { kind: 'publish', ...sender, sequence: 1 + commands.length, topics: [stream], batch },
-    { kind: 'publish', ...sender, sequence: 2 + commands.length, topics: ['copied'], batch },
+    {
+      kind: 'publish',
+      ...sender,
+      sequence: 1 + commands.length,
+      topics: [stream],
+      batch: { ...batch, producer: undefined },
+    },
+    { kind: 'publish', ...sender, sequence: 2 + commands.length, topics: [stream], batch },
+    { kind: 'publish', ...sender, sequence: 3 + commands.length, topics: ['copied'], batch },
     { kind: 'node', command: { type: 'advertise', protocol: 'kafka', address: 'h:1', ...BOOT } },
   ]
   const encoded = frames.map((frame) => encodeFrameFor(machine.version, index, frame))
   machine.apply(index, 1, entryOf(machine.timeMs, encoded))
+  const target = {
+    stream,
+    streamId: machine.streams.metadata(stream)?.id ?? 0,
+    partition: 0,
+    revision: 0,
+    nextRevision: 0,
+  }
+  const pass = [
+    encodeNodeCommand(0, { type: 'closeSegment', end: 1, ...target }),
+    encodeNodeCommand(0, {
+      type: 'finishCleaning',
+      end: 1,
+      expiredTo: 0,
+      tombstonesEnd: 1,
+      chargeEnds: [],
+      charges: [],
+      ...target,
+    }),
+  ]
+  machine.apply(index + 1, 1, entryOf(machine.timeMs, pass))
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read
 }

@@ -143,8 +143,8 @@ describe('a transaction', () => {
     ])
   })
 
-  it('that is aborted replaces and deletes no value of a compacted stream', () => {
-    const { world, transactional, send, read } = producerScene({ compacted: true })
+  it('that is aborted replaces and deletes no value of a compacted stream in machine version 5', () => {
+    const { world, transactional, send, read } = producerScene({ compacted: true }, undefined, 5)
     send(['k', 'l', 'm'])
     const producer = transactional()
     producer.send(['k', { key: 'l', keyWrite: DELETION }])
@@ -229,8 +229,8 @@ describe('a transaction', () => {
 })
 
 describe('a stream', () => {
-  it('changes its compaction only while it is empty, and by a client that knows its settings', () => {
-    const { client, send, read } = producerScene()
+  it('of machine version 5 changes its compaction only while it is empty, and by a client that knows its settings', () => {
+    const { client, send, read } = producerScene({}, undefined, 5)
     const configure = (compacted: boolean, formerConfig = '', config = '', retention = {}) =>
       codeOf(client.control({ type: 'configureStream', stream: 's', compacted, formerConfig, config, retention }))
     send(2)

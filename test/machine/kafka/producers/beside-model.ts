@@ -118,8 +118,6 @@ export class ProducersBesideModel {
         partitions.flatMap(({ first, messages }) => messages.slice(0, first)),
       )
     }
-    const lasts = streams.get('c')!.partitions.map((each) => lastsOf(readable(each)))
-    expectEqual(this.#read('c'), lasts.map(rowsOf))
   }
 
   #apply(elapsedMs: number, frames: readonly ProducerFrame[]): Effect[] {
@@ -206,7 +204,9 @@ export class ProducersBesideModel {
   }
 
   #streamOf(segment: string): string {
-    return segment.startsWith(`${this.#scene.world.machine.streams.metadata('b')!.id}-`) ? 'b' : 'p'
+    return ['p', 'c', 'b'].find((name) =>
+      segment.startsWith(`${this.#scene.world.machine.streams.metadata(name)!.id}-`),
+    )!
   }
 
   #seal(segment: string, run: StreamRange): void {
@@ -230,10 +230,7 @@ export class ProducersBesideModel {
           next: messages.length,
         })
         if (name === 'p') this.#compareEnds(number, partition)
-        const lasts = lastsOf(readable(partition))
-        const mayBeGone = (each: Message) =>
-          isCompacted && !lasts.includes(each) && !read[number]!.some(([offset]) => offset === each.offset)
-        expectEqual(read[number], rowsOf(readable(partition).filter((each) => !mayBeGone(each))))
+        expectEqual(read[number], rowsOf(readable(partition)))
       }
     }
     expectEqual(this.#read('copy'), [routed.map((each, offset) => [offset, textOf(each)])])
@@ -299,10 +296,6 @@ function messageAt(entry: Uint8Array | undefined, { position }: Place): string |
 
 function readable(partition: Partition): Message[] {
   return partition.messages.slice(partition.first, stableOf(partition)).filter(({ state }) => state === 'committed')
-}
-
-function lastsOf(messages: readonly Message[]): Message[] {
-  return messages.filter((each) => messages.findLast(({ key }) => key === each.key) === each)
 }
 
 function rowsOf(messages: readonly Message[]): (readonly [number, string])[] {

@@ -68,8 +68,8 @@ it('A large commit reaches its queues over several entries, and no later batch o
   expect([ready('q.0', 'q.19'), world.machine.inspect(brokenInvariants)]).toEqual([[5001, 5001], []])
 })
 
-it('A large commit compacts its partition over several entries, and its rows cost routing work', () => {
-  const { world, transactional, runTimers } = producerScene({ compacted: true }, new World())
+it('In machine version 5, a large commit compacts its partition over several entries, and its rows cost routing work', () => {
+  const { world, transactional, runTimers } = producerScene({ compacted: true }, new World(), 5)
   const values = () => world.machine.streams.info('s')!.partitions[0]!.count
   const producer = transactional()
   producer.send(keys(20_000))
@@ -219,9 +219,9 @@ it('The batches of open and of aborted transactions are limited, until they are 
   expect(b.send(1)).toBe(6)
 })
 
-it('Compacted streams share a limit of keys, at which values can still be replaced and deleted', () => {
+it('In machine version 5, compacted streams share a limit of keys, at which values can still be replaced and deleted', () => {
   lower({ compactedKeysMax: 3 })
-  const { declare, send } = producerScene({ compacted: true })
+  const { declare, send } = producerScene({ compacted: true }, undefined, 5)
   declare('t', { compacted: true })
   const toOther = (...messages: string[]) => send(messages, { stream: 't' })
   expect([send(['a', 'b']), toOther('c', 'd'), toOther('c'), toOther('d')]).toEqual([
@@ -233,9 +233,9 @@ it('Compacted streams share a limit of keys, at which values can still be replac
   expect([send(['a']), send([{ key: 'b', keyWrite: DELETION }]), toOther('d')]).toEqual([2, 3, 1])
 })
 
-it('Compacted streams share a limit of bytes', () => {
+it('In machine version 5, compacted streams share a limit of bytes', () => {
   lower({ compactedBytesMax: 200 })
-  const { send } = producerScene({ compacted: true })
+  const { send } = producerScene({ compacted: true }, undefined, 5)
   const put = (key: string, size: number) => send([key], { size })
   expect([put('a', 99), put('b', 100), put('b', 99), put('a', 100), put('a', 9)]).toEqual([
     0,
@@ -246,9 +246,9 @@ it('Compacted streams share a limit of bytes', () => {
   ])
 })
 
-it('An open transaction cannot pile up deletions of one key', () => {
+it('In machine version 5, an open transaction cannot pile up deletions of one key', () => {
   lower({ compactedKeysMax: 2 })
-  const { send, transactional } = producerScene({ compacted: true })
+  const { send, transactional } = producerScene({ compacted: true }, undefined, 5)
   send(['a'])
   const producer = transactional()
   const offsets = keys(5).map(() => producer.send([{ key: 'a', keyWrite: DELETION }]))

@@ -17,6 +17,7 @@ import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
+import { drawCleanerFrames } from './cleaner.ts'
 import { labelOf, OPENING, opening, ProducerClient } from './client.ts'
 
 /**
@@ -46,7 +47,8 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
   const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y', 'own'], true)
   for (const entry of others) {
     const frames = random.chance(0.7) ? client.draw() : []
-    apply(entry, frames)
+    apply(entry, [...frames, ...drawCleanerFrames(random, machine)])
+    for (const { type } of effects.at(-1)!) missing.delete(type)
     for (const frame of frames) {
       const { code = 'ok' } = client.learn(frame, effects.at(-1)!)
       missing.delete(`${labelOf(frame)} ${code}`)

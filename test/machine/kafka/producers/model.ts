@@ -69,7 +69,7 @@ export class ProducerModel {
     this.#committed = []
   }
 
-  /** Adopts from `result` the id of a new producer, and how far a compacted partition was trimmed. */
+  /** Adopts from `result` the id of a new producer. */
   apply(frame: ProducerFrame, index: number, number: number, result: OutcomeNotice['result']): Expected {
     return frame.kind === 'control' ? this.#command(frame.command, result) : this.#batch(frame, index, number)
   }
@@ -120,7 +120,7 @@ export class ProducerModel {
 
   #command(command: ControlCommand, result: OutcomeNotice['result']): Expected {
     if (command.type === 'initProducer') return this.#init(command, result?.producer as number)
-    if ('stream' in command) return this.#streamCommand(command, result?.first as number)
+    if ('stream' in command) return this.#streamCommand(command)
     if (!('producer' in command)) throw new Error(`the model does not predict ${command.type}`)
     const producer = this.#producers.get(command.producer)
     if (producer?.name !== command.name) return 'UnknownProducer'
@@ -161,7 +161,7 @@ export class ProducerModel {
     return { producer: id, epoch: producer.epoch }
   }
 
-  #streamCommand(command: Extract<ControlCommand, { stream: string }>, first: number): Expected {
+  #streamCommand(command: Extract<ControlCommand, { stream: string }>): Expected {
     const stream = this.streams.get(command.stream)!
     if (command.type === 'configureStream') {
       if (command.formerConfig !== stream.config) return 'Conflict'
@@ -175,8 +175,7 @@ export class ProducerModel {
       if (partition === undefined) return 'NotFound'
       const { offset = partition.messages.length } = command
       if (offset > partition.messages.length) return 'OffsetGone'
-      const wanted = stream.isCompacted ? Math.min(offset, stableOf(partition), first) : offset
-      partition.first = Math.max(partition.first, wanted)
+      partition.first = Math.max(partition.first, offset)
       return { first: partition.first }
     }
     return {}

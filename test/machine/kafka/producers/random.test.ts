@@ -41,7 +41,7 @@ it('Readers, groups, queues and compacted streams get exactly the committed mess
 })
 
 it('Producers among all other features break no invariant, and restarts change nothing', () => {
-  const missing = new Set<unknown>([...ACCEPTED, ...PRODUCER_SECTIONS])
+  const missing = new Set<unknown>([...ACCEPTED, ...PRODUCER_SECTIONS, 'rewrite'])
   let last: Restart | undefined
   const property = fc.property(randomLog, (log) => {
     const restarts = applyWithRestarts(withRandomProducers(log, missing), randomOf(log), true)

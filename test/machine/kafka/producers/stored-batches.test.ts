@@ -36,7 +36,7 @@ it('recognizes a resent batch in either form', () => {
 
 describe('refuses a stored batch, and accepts its records as single messages,', () => {
   it.each([
-    ['for a compacted stream', { compacted: true }, undefined],
+    ['for a store', { latest: true }, undefined],
     ['for a stream with keys', { keys: true }, undefined],
     ['for a stream with a group', {}, { type: 'declareGroup', stream: 's', queue: 's.g' }],
     ['if another stream is bound', {}, { type: 'declareStream', stream: 't', retention: {}, bind: ['#'] }],

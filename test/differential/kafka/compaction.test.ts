@@ -1,0 +1,47 @@
+/** The cleaners of Kafka and meshmq leave the same records. This needs a Kafka of its own, whose cleaner runs. */
+import { expect, it } from 'vitest'
+import { GZIP, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { KAFKA, portOf } from '../../adapters/kafka/cluster.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { freePorts } from '../../support/place.ts'
+import { startKafka } from './broker.ts'
+import type { Broker } from './side.ts'
+
+const PROMPT = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' }
+const topics = {
+  lagging: { ...PROMPT, 'min.compaction.lag.ms': '3600000' },
+  cleaned: PROMPT,
+  expiring: { ...PROMPT, 'delete.retention.ms': '1' },
+}
+
+/** Fills the topics, and only then makes them compacted. Returns a function that reads them all. */
+async function fill({ port, settle }: Broker, startMs: number) {
+  const client = closeAfterTest(await WireClient.open(port))
+  for (const [topic, given] of Object.entries(topics)) {
+    await client.createTopic(topic, 1, { 'segment.ms': PROMPT['segment.ms'] })
+    await settle?.()
+    // A capital is a tombstone. The timestamps make Kafka begin a segment for each batch.
+    for (const [i, letters] of ['abcad', 'eBa', 'z'].entries()) {
+      const records = [...letters].map((each) => ({
+        key: each.toLowerCase(),
+        value: each < 'a' ? null : `${i}`.repeat(200),
+        timestamp: startMs + 2_000 * i,
+      }))
+      expect((await client.produce(topic, records, i === 0 ? GZIP : {})).errorCode).toBe(0)
+    }
+    const configs = Object.entries(given).map(([name, value]) => ({ name, value }))
+    await client.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: topic, configs }] })
+  }
+  return () => Promise.all(Object.keys(topics).map((topic) => client.readAll(topic)))
+}
+
+it('compaction leaves the records that it leaves in Kafka', { timeout: 600_000 }, async () => {
+  const kafka = closeAfterTest(await startKafka(await freePorts(2), { 'log.cleaner.backoff.ms': 200 }))
+  const mesh = closeAfterTest(await TestMesh.start(KAFKA))
+  const startMs = Date.now() - 60_000
+  const [readKafka, readMesh] = [await fill(kafka, startMs), await fill({ port: portOf(mesh) }, startMs)]
+  const patience = { timeout: 120_000, interval: 250 }
+  await expect.poll(async () => (await readKafka()).map(({ length }) => length), patience).toEqual([9, 6, 5])
+  await expect.poll(readMesh, patience).toEqual(await readKafka())
+})

@@ -1,0 +1,81 @@
+/** Whole simulated nodes lose their power during the migration of a compacted topic, and during its first pass. */
+import { expect, it } from 'vitest'
+import { Cluster, namesOn } from '../support/cluster.ts'
+
+const KEYS = [...'abcabdaeb']
+const CURRENT = ['2 c', '5 d', '6 a', '7 e', '8 b']
+/** With all runs, the power is cut after every event of the simulator. */
+const STRIDE = process.env.MESHMQ_RUNS === 'all' ? 1 : 13
+
+/** Returns a cluster that has written a compacted topic in machine version 5, and has just left that version. */
+async function upgraded(nodes: number): Promise<Cluster> {
+  const cluster = await Cluster.start({ nodes, heldBackAt: 5 })
+  const { client } = cluster
+  const definitions = await cluster.run(client.admin.exportDefinitions())
+  const streams = [{ ...definitions.streams![0]!, stream: 'c', compacted: true, config: '{"segment.ms":"1"}' }]
+  await cluster.run(client.admin.importDefinitions({ ...definitions, streams }))
+  for (const [i, key] of KEYS.entries())
+    await cluster.run(client.stream('c').append('t', `${i} ${key}`.padEnd(1_500), { key }))
+  await cluster.run(client.close())
+  await cluster.checkpoint()
+  expect(cluster.leader.core!.replica.machine.version).toBe(5)
+  for (const node of cluster.nodes) {
+    node.crash()
+    node.release = 'present'
+  }
+  await cluster.restart()
+  await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
+  return cluster
+}
+
+const isCleaned = ({ nodes }: Cluster) =>
+  nodes.every(({ core }) => core?.replica.machine.streams.cleaning('c', 0)?.cleaning.cleanedTo === KEYS.length)
+
+async function expectCleaned(cluster: Cluster): Promise<void> {
+  await cluster.until(() => isCleaned(cluster))
+  await cluster.checkpoint()
+  for (const node of cluster.nodes) {
+    const client = await cluster.connect([node])
+    const read = async () => {
+      const bodies: string[] = []
+      for await (const { body } of client.stream('c').read({ from: { offset: 0 }, follow: false }))
+        bodies.push(String(body).trim())
+      return bodies
+    }
+    expect(await cluster.run(read())).toEqual(CURRENT)
+    expect(node.core!.checkpointing.checkpointer.durable.references.size).toBe(0)
+  }
+}
+
+it('A single node keeps every last value, at whichever step it loses its power', async () => {
+  for (let steps = 0, isOver = false; !isOver; steps += STRIDE) {
+    const cluster = await upgraded(1)
+    const node = cluster.nodes[0]!
+    const { checkpointing, replica } = node.core!
+    const end = cluster.scheduler.steps + steps
+    // A checkpoint after each entry frees the log and the old files as early as possible.
+    let index = 0
+    await cluster.until(() => {
+      if (index < replica.machine.appliedIndex) void checkpointing.checkpointer.reach(replica.machine.appliedIndex)
+      index = replica.machine.appliedIndex
+      return cluster.scheduler.steps >= end
+    })
+    isOver = isCleaned(cluster) && namesOn(node).length === 1
+    node.crash(true)
+    await cluster.restart()
+    await expectCleaned(cluster)
+  }
+}, 600_000)
+
+it('A new leader continues the work, and a node without its disk gets the cleaned segments', async () => {
+  const cluster = await upgraded(3)
+  const { leader } = cluster
+  await cluster.until(() => cluster.segments.some(({ pages }) => pages > 0))
+  leader.crash(true)
+  await cluster.restart()
+  await expectCleaned(cluster)
+  cluster.followers[0]!.crash()
+  cluster.followers[0]!.wipe()
+  await cluster.restart()
+  await expectCleaned(cluster)
+})

@@ -1,0 +1,172 @@
+/** When the cleaner runs, and what happens to a pass that meets quotas, damage and full disks. */
+import { describe, expect, it } from 'vitest'
+import { ReplayedPages } from '../../../node/backup/replayed-pages.ts'
+import { Machine } from '../../../node/machine/index.ts'
+import { pageBytes } from '../../../node/streams/page.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { NodeClock } from '../../simulation/node-clock.ts'
+import { compactedTopic, PROMPT } from '../support/compacted.ts'
+import { holdSegmentWrites } from '../support/held-writes.ts'
+
+type Topic = ReturnType<typeof compactedTopic>
+
+/** Each letter is a record with that key. A capital is its tombstone. */
+const rowsOf = (letters: string) =>
+  [...letters].map((each) => ({ key: each.toLowerCase(), value: each < 'a' ? null : each.repeat(100) }))
+
+async function cleanedAfter({ world, clean, fetch }: Topic, ms: number): Promise<string> {
+  world.advance(ms)
+  await clean()
+  return (await fetch()).map(({ key, value }) => (value === null ? key!.toUpperCase() : key)).join('')
+}
+
+describe('the configs', () => {
+  it.each([
+    [{}, 600_000],
+    [{ 'segment.ms': '5000' }, 5_000],
+    [{ 'max.compaction.lag.ms': '7000' }, 7_000],
+    [{ ...PROMPT, 'min.compaction.lag.ms': '9000' }, 9_000],
+  ])('%j remove a replaced record after %i ms', async (configs, ms) => {
+    const topic = compactedTopic(configs)
+    topic.write(rowsOf('aba'))
+    expect([await cleanedAfter(topic, ms - 1), await cleanedAfter(topic, 1)]).toEqual(['aba', 'ba'])
+  })
+
+  it('wait for the dirty ratio', async () => {
+    const topic = compactedTopic({ 'segment.ms': '1' })
+    const results = []
+    for (const letters of ['abcd', 'aaa', 'aa']) {
+      topic.write(rowsOf(letters))
+      results.push(await cleanedAfter(topic, 1))
+    }
+    expect(results).toEqual(['abcd', 'abcdaaa', 'bcda'])
+  })
+
+  it("count a tombstone's retention from the pass that removed its values", async () => {
+    const topic = compactedTopic({ ...PROMPT, 'delete.retention.ms': '1000' })
+    topic.write(rowsOf('aAb'))
+    expect([await cleanedAfter(topic, 5_000), await cleanedAfter(topic, 999), await cleanedAfter(topic, 1)]).toEqual([
+      'Ab',
+      'Ab',
+      'b',
+    ])
+  })
+
+  it('apply to a pass that has begun', async () => {
+    const topic = compactedTopic()
+    topic.write(rowsOf('aa'))
+    await topic.clean(
+      9,
+      async ({ type }) => type !== 'rewriteSegments' || topic.configure({ 'min.compaction.lag.ms': '9000' }) === 'ok',
+    )
+    expect(await cleanedAfter(topic, 1)).toBe('aa')
+  })
+})
+
+it('A user near the quota diskBytes gets an early pass, and then pays only for what remains', async () => {
+  const { world, client, write, clean } = compactedTopic({})
+  client.control({
+    type: 'setUser',
+    user: 'ann',
+    rights: { queues: ['#'], publish: ['#'] },
+    quotas: { diskBytes: 2_000 },
+  })
+  const from = world.open({ user: 'ann', isLocal: true })
+  const used = () => world.machine.users.usage('ann').diskBytes
+  write(rowsOf('ab'), { from })
+  const ofTwo = used()
+  for (let round = 0; round < 2; round++) {
+    expect(Array.from({ length: 10 }, () => write(rowsOf('a'), { from })).at(-1)).toBe('LimitExceeded')
+    await clean()
+    expect(used()).toBe(ofTwo)
+  }
+})
+
+describe('a rewrite', () => {
+  /** `disturb` runs just before the rewrite of the only segment is applied. */
+  async function rewritten(disturb: (topic: Topic) => void) {
+    const topic = compactedTopic(PROMPT, { nodes: 2 })
+    const { world } = topic
+    topic.write(rowsOf('abacb'), { form: 'gzip' })
+    await topic.clean(9, async ({ type }) => {
+      if (type === 'rewriteSegments') await world.sealed().then(() => disturb(topic))
+      return true
+    })
+    await world.pass(3_000)
+    return {
+      world,
+      source: world.seals[0]!.segment,
+      segment: world.machine.streams.segments()[0]!,
+      node: world.nodes[1]!,
+    }
+  }
+
+  it('holds back checkpoints and keeps its source until it is written', async () => {
+    let release = () => {}
+    const { world, node, source, segment } = await rewritten(({ world }) => {
+      release = holdSegmentWrites(world.nodes[1]!.disk)
+    })
+    const { isWritten } = node.segments.hold()
+    node.segments.checkpointed()
+    await world.pass(1_000)
+    expect([isWritten(), node.segments.pages.has(source.name)]).toEqual([false, true])
+    release()
+    await world.pass(31_000)
+    expect([isWritten(), node.names, node.file(segment)]).toEqual([true, [segment.name], world.nodes[0]!.file(segment)])
+  })
+
+  it('keeps its source on a full disk', async () => {
+    const setFree = (disk: object, value: number) => Object.defineProperty(disk, 'free', { configurable: true, value })
+    const { world, node, source, segment } = await rewritten(({ world }) => setFree(world.nodes[1]!.disk, 0))
+    expect([node.segments.holdsBackCheckpoints, node.names]).toEqual([true, [source.name]])
+    setFree(node.disk, 2 ** 30)
+    await world.sealed()
+    expect([node.segments.holdsBackCheckpoints, node.file(segment)]).toEqual([false, world.nodes[0]!.file(segment)])
+  })
+
+  it('with a damaged source gets the result from a peer that has removed the source', async () => {
+    const { world, node, segment } = await rewritten(({ world }) => {
+      world.nodes[1]!.corrupt(world.seals[0]!.segment, 0)
+      world.nodes[1]!.isConnected = false
+    })
+    world.nodes[0]!.segments.checkpointed()
+    await world.pass(1_000)
+    expect([node.segments.holdsBackCheckpoints, world.nodes[0]!.names]).toEqual([true, [segment.name]])
+    node.isConnected = true
+    await world.pass(8_000)
+    expect([node.file(segment), node.errors]).toEqual([world.nodes[0]!.file(segment), []])
+  })
+
+  it('is not planned over lost pages', async () => {
+    const { world, write, clean } = compactedTopic()
+    write(rowsOf('ab'))
+    await clean()
+    world.nodes[0]!.corrupt(world.seals[0]!.segment, 0)
+    write(rowsOf('Ac'))
+    await expect(clean()).rejects.toMatchObject({ code: 'OffsetGone' })
+  })
+
+  it('is repeated for the backup of a node that has written none of its files', async () => {
+    const { world, write, clean } = compactedTopic()
+    for (const letters of ['abacd', 'bbe', 'ce']) {
+      write(rowsOf(letters), { form: 'gzip' })
+      await clean()
+    }
+    await world.sealed()
+    const replay = new Machine()
+    replay.raise(MACHINE_VERSION)
+    const writes = world.entries
+      .flatMap((entry, i) => replay.apply(i + 1, 1, entry))
+      .filter((each) => each.type === 'seal' || each.type === 'rewrite')
+    const entries = {
+      entry: (index: number) => world.entry(index),
+      appliedIndex: () => replay.appliedIndex,
+      readEntries: async () => [],
+    }
+    const files = { read: async (_name: string, _at: number, length: number) => new Uint8Array(length) }
+    const pages = new ReplayedPages({ clock: new NodeClock(world.scheduler, 0, 1), entries, files }, writes)
+    const segments = replay.streams.segments()
+    const { value } = await world.run(() => pages.of(segments).next())
+    expect([segments.length, value.bytes]).toEqual([1, pageBytes(world.nodes[0]!.file(segments[0]!), 0)])
+  })
+})
