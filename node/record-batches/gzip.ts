@@ -9,10 +9,13 @@ const HEADER = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]
 const WINDOW_BYTES = 32_768
 /** Each block has about this much input, and Huffman codes of its own. */
 const BLOCK_BYTES = 65_536
-const [MATCH_BYTES_MIN, MATCH_BYTES_MAX] = [4, 258]
+const MATCH_BYTES_MIN = 4
+const MATCH_BYTES_MAX = 258
 /** How many earlier positions with the same hash are tried for a match. */
-const CANDIDATES_MAX = 8
-const HASH_BITS = 14
+const CANDIDATES_MAX = 4
+/** Only this many positions at the end of a match can begin later matches, which saves time in long ones. */
+const INDEXED_BYTES_MAX = 8
+const HASH_BITS = 16
 const END_OF_BLOCK = 256
 const [LITERAL_SYMBOLS, DISTANCE_SYMBOLS] = [286, 30]
 const CODE_LENGTH_ORDER = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15]
@@ -37,62 +40,68 @@ export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
 
 /** Finds repeated bytes, greedily. A token is a literal byte, or `distance << 8 | length - 3`. */
 class Matcher {
-  readonly #input: Uint8Array
   readonly #view: DataView
   /** The latest position with each hash, and for each position in the window the previous one with its hash. */
-  readonly #latest = new Int32Array(1 << HASH_BITS).fill(-1)
+  readonly #latest: Int32Array
   readonly #previous: Int32Array
   readonly #tokens: Int32Array
   #at = 0
 
   constructor(input: Uint8Array) {
-    this.#input = input
+    this.#latest = new Int32Array(1 << Math.min(HASH_BITS, 32 - Math.clz32(input.length))).fill(-1)
     this.#view = new DataView(input.buffer, input.byteOffset, input.length)
     this.#previous = new Int32Array(Math.min(input.length, WINDOW_BYTES))
     this.#tokens = new Int32Array(Math.min(input.length, BLOCK_BYTES))
   }
 
   get isAtEnd(): boolean {
-    return this.#at === this.#input.length
+    return this.#at === this.#view.byteLength
   }
 
   nextBlock(): Int32Array {
-    const input = this.#input
-    const end = Math.min(input.length, this.#at + BLOCK_BYTES)
+    const [view, latest, previous, tokens] = [this.#view, this.#latest, this.#previous, this.#tokens]
+    const size = view.byteLength
+    const end = Math.min(size, this.#at + BLOCK_BYTES)
     let count = 0
     let at = this.#at
-    while (at < end) {
-      const most = Math.min(MATCH_BYTES_MAX, input.length - at)
-      let best = MATCH_BYTES_MIN - 1
-      let distance = 0
-      let from = this.#insert(at)
+    // The positions below `next` lie within the last match, and are only indexed.
+    for (let next = at; at < end || at < next; at++) {
+      const most = Math.min(MATCH_BYTES_MAX, size - at)
+      if (most < MATCH_BYTES_MIN) {
+        if (at >= next) tokens[count++] = view.getUint8(at)
+        continue
+      }
+      const word = view.getInt32(at, true)
+      const hash = (Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS)) & (latest.length - 1)
+      let from = latest[hash]!
+      previous[at & (WINDOW_BYTES - 1)] = from
+      latest[hash] = at
+      if (at < next) continue
+      let best = 0
+      let token = word & 255
       for (let left = CANDIDATES_MAX; left > 0 && from >= 0 && at - from < WINDOW_BYTES && best < most; left--) {
-        let length = 0
-        if (input[from + best] === input[at + best])
-          while (length < most && input[from + length] === input[at + length]) length++
+        const length = view.getInt32(from, true) === word ? matchLength(view, from, at, most) : 0
         if (length > best) {
           best = length
-          distance = at - from
+          token = ((at - from) << 8) | (length - 3)
         }
-        from = this.#previous[from & (WINDOW_BYTES - 1)]!
+        from = previous[from & (WINDOW_BYTES - 1)]!
       }
-      this.#tokens[count++] = distance === 0 ? input[at]! : (distance << 8) | (best - 3)
-      const next = at + (distance === 0 ? 1 : best)
-      while (++at < next) this.#insert(at)
+      tokens[count++] = token
+      next = at + best
+      if (best > INDEXED_BYTES_MAX) at = next - INDEXED_BYTES_MAX - 1
     }
     this.#at = at
-    return this.#tokens.subarray(0, count)
+    return tokens.subarray(0, count)
   }
+}
 
-  /** Records the position, and returns the previous one with the same hash, or -1. */
-  #insert(at: number): number {
-    if (at + MATCH_BYTES_MIN > this.#input.length) return -1
-    const hash = Math.imul(this.#view.getInt32(at, true), 0x9e3779b1) >>> (32 - HASH_BITS)
-    const previous = this.#latest[hash]!
-    this.#previous[at & (WINDOW_BYTES - 1)] = previous
-    this.#latest[hash] = at
-    return previous
-  }
+/** Counts the equal bytes at two positions whose first four bytes are equal. */
+function matchLength(view: DataView, from: number, at: number, most: number): number {
+  let length = MATCH_BYTES_MIN
+  while (length + 4 <= most && view.getInt32(from + length, true) === view.getInt32(at + length, true)) length += 4
+  while (length < most && view.getUint8(from + length) === view.getUint8(at + length)) length++
+  return length
 }
 
 // A length (minus 3) or a distance (minus 1) is a symbol for its highest bits, followed by its other bits.
@@ -200,11 +209,14 @@ class BitWriter {
 
   /** Writes the lowest `count` bits of the value, at most 16. */
   put(value: number, count: number): void {
-    this.#pending |= (value & ((1 << count) - 1)) << this.#pendingBits
-    for (this.#pendingBits += count; this.#pendingBits >= 8; this.#pendingBits -= 8) {
-      this.#bytes[this.#at++] = this.#pending
-      this.#pending >>= 8
-    }
+    const pending = this.#pending | ((value & ((1 << count) - 1)) << this.#pendingBits)
+    const bits = this.#pendingBits + count
+    // Writing two bytes is faster than finding out how many are complete. An incomplete one is written again later.
+    this.#bytes[this.#at] = pending
+    this.#bytes[this.#at + 1] = pending >> 8
+    this.#at += bits >> 3
+    this.#pending = pending >> (bits & ~7)
+    this.#pendingBits = bits & 7
   }
 
   symbol({ bits, lengths }: HuffmanCode, symbol: number): void {

@@ -33,5 +33,5 @@ it.each([
 it("The output is that of machine version 6, and about as small as zlib's", () => {
   const output = compress(rows)
   expect(output.length).toBeLessThan(1.15 * gzipSync(rows).length)
-  expect([output.length, crc32(output)]).toEqual([21_600, 932_855_493])
+  expect([output.length, crc32(output)]).toEqual([22026, 1906146295])
 })
