@@ -22,7 +22,7 @@ import {
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { isCopiedWhenSent } from '../../net/frame-socket.ts'
-import { CompactedReads } from './compacted-reads.ts'
+import { CompactedReads } from './compacted/reads.ts'
 import { readChain } from './key-chain.ts'
 import {
   messagesMissingError,

@@ -2,11 +2,11 @@
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { isPlaceholder, pagesFor, type StreamSegment, segmentName, timeInName } from '../base/segment.ts'
-import { sealRows } from '../delivery/migration.ts'
 import { sealOldest } from '../delivery/sealing.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import { CHARGE_ENDS_MAX, MIGRATED_ROWS_MAX, REWRITE_SOURCES_MAX, type RowDetails } from '../entry/cleaner-command.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { sealRows } from '../lifecycle/migration.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Stream } from '../state/state.ts'
 

@@ -1,4 +1,4 @@
-/** The leader's part in migrating a compacted stream of machine version 5 (node/machine/delivery/migration.ts). */
+/** The leader's part in migrating a compacted stream of machine version 5 (node/machine/lifecycle/migration.ts). */
 import { MeshError } from '../../../wire/errors.ts'
 import {
   type CleanerStep,

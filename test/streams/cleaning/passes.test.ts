@@ -63,6 +63,23 @@ describe('the configs', () => {
   })
 })
 
+it("A topic that gains compaction loses the limits of RabbitMQ's policies", async () => {
+  const topic = compactedTopic()
+  const retention = () => topic.world.machine.streams.info('c')!.retention
+  topic.configure({}, false)
+  topic.client.control({
+    type: 'setPolicy',
+    policy: 'p',
+    pattern: '^c$',
+    definition: { 'max-length-bytes': 1 },
+    applyTo: 'streams',
+  })
+  expect(retention()).toEqual({ bytes: 1 })
+  topic.configure(PROMPT)
+  topic.write(rowsOf('abc'))
+  expect([retention(), await cleanedAfter(topic, 1)]).toEqual([{}, 'abc'])
+})
+
 it('A user near the quota diskBytes gets an early pass, and then pays only for what remains', async () => {
   const { world, client, write, clean } = compactedTopic({})
   client.control({

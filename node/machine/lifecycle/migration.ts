@@ -3,14 +3,14 @@
  * (ADR 50). Each step is an ordinary seal, so the log keeps the messages until a checkpoint names the synced file.
  */
 import { isPlaceholder, type StreamSegment, segmentName } from '../base/segment.ts'
+import { extended } from '../delivery/sealing.ts'
+import { applyRetention } from '../delivery/streams.ts'
 import type { RowDetails } from '../entry/cleaner-command.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
 import { CleaningState } from '../stream/cleaning.ts'
 import type { CompactedRow } from '../stream/compacted.ts'
 import { type LoggedRange, MARKER, Tail } from '../stream/tail.ts'
-import { extended } from './sealing.ts'
-import { applyRetention } from './streams.ts'
 
 const GAP: LoggedRange = { ...MARKER, envelope: { ...MARKER.envelope, isGap: true } }
 

@@ -2,11 +2,11 @@
  * Serves the SDK's and AMQP's readers of a compacted stream in segments. They get what a store would give them: only
  * the current values below their snapshot, and tombstones as messages without bytes.
  */
-import type { CursorPage, PartitionMessage } from '../../../wire/frames/partition-page.ts'
-import type { OffsetRange, StreamCursor } from '../../../wire/model/stream.ts'
-import type { ReadPlan } from '../../machine/index.ts'
-import { keyOfMessage } from '../../streams/cleaning/keys.ts'
-import type { PartitionReader, PartitionReaderOptions } from './partition-reader.ts'
+import type { CursorPage, PartitionMessage } from '../../../../wire/frames/partition-page.ts'
+import type { OffsetRange, StreamCursor } from '../../../../wire/model/stream.ts'
+import type { ReadPlan } from '../../../machine/index.ts'
+import { keyOfMessage } from '../../../streams/cleaning/keys.ts'
+import type { PartitionReader, PartitionReaderOptions } from '../partition-reader.ts'
 import { Snapshots, type SnapshotWindow } from './snapshots.ts'
 
 /** A read waits at most this long for a scan. It then returns no messages, and the reader asks again. */

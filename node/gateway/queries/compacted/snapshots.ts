@@ -3,17 +3,16 @@
  * not removed yet (ADR 50). To bound the memory, it maps the keys of one window of offsets at a time, and then looks for
  * these keys among the later dirty messages.
  */
-import type { Clock } from '../../../raft/index.ts'
-import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
-import { MeshError } from '../../../wire/errors.ts'
-import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
-import type { CleaningView } from '../../machine/index.ts'
-import { Codec } from '../../record-batches/compression.ts'
-import { Semaphore } from '../../storage/log/semaphore.ts'
-import { Bitmap } from '../../streams/cleaning/bitmap.ts'
-import { type KeyedMessage, keyOfMessage, keysOfBatch } from '../../streams/cleaning/keys.ts'
-import { OffsetMap } from '../../streams/cleaning/offset-map.ts'
-import { PAGE_BYTES_MAX, type PartitionReader } from './partition-reader.ts'
+import type { Clock } from '../../../../raft/index.ts'
+import { releaseBuffer } from '../../../../wire/collections/buffer-pool.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
+import type { CleaningView } from '../../../machine/index.ts'
+import { Codec } from '../../../record-batches/compression.ts'
+import { Bitmap } from '../../../streams/cleaning/bitmap.ts'
+import { type KeyedMessage, keyOfMessage, keysOfBatch } from '../../../streams/cleaning/keys.ts'
+import { OffsetMap } from '../../../streams/cleaning/offset-map.ts'
+import { PAGE_BYTES_MAX, type PartitionReader } from '../partition-reader.ts'
 
 const WINDOW_KEYS_MAX = 2_000_000
 const WINDOW_OFFSETS_MAX = 2 ** 26
@@ -40,7 +39,11 @@ export class Snapshots {
   /** The windows of each snapshot of a partition, the least recently extended first. */
   readonly #windows = new Map<string, SnapshotWindow[]>()
   readonly #scans = new Map<string, Promise<SnapshotWindow>>()
-  readonly #lanes = { short: new Semaphore(1), long: new Semaphore(1) }
+  /** The end of the last scan of each kind. One short and one long scan run at a time. */
+  readonly #lastScans: Record<'short' | 'long', Promise<unknown>> = {
+    short: Promise.resolve(),
+    long: Promise.resolve(),
+  }
   #cachedBytes = 0
 
   constructor(clock: Pick<Clock, 'now' | 'defer'>, reader: Pick<PartitionReader, 'read'>, keysMax = WINDOW_KEYS_MAX) {
@@ -64,9 +67,9 @@ export class Snapshots {
     if (known !== undefined) return await known
     if (this.#scans.size >= SCANS_MAX)
       throw new MeshError('Overloaded', 'too many readers wait for snapshots of compacted streams')
-    const scan = this.#lanes[end - offset > SHORT_SCAN_OFFSETS ? 'long' : 'short'].run(() =>
-      this.#scan(view, offset, end),
-    )
+    const kind = end - offset > SHORT_SCAN_OFFSETS ? 'long' : 'short'
+    const scan = this.#lastScans[kind].then(() => this.#scan(view, offset, end))
+    this.#lastScans[kind] = scan.catch(() => {})
     this.#scans.set(key, scan)
     const window = await scan.finally(() => this.#scans.delete(key))
     this.#remember(snapshot, window)
