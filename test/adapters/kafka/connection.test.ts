@@ -145,7 +145,8 @@ describe('a login', () => {
     await admin.admin.setLimit('partitions', 1_000)
     const [full, empty] = [newName(), newName()]
     for (const topic of [full, empty]) await owner.createTopic(topic)
-    await owner.produce(full, [{ key: 'a' }])
+    // A group prevents compaction.
+    await admin.stream(full).group('g').declare()
     const codes = async (from: WireClient, name: string, count: number, validateOnly: boolean) => {
       const topics = [{ name: `${name}.new`, numPartitions: 1, replicationFactor: -1 }]
       const resources = [
@@ -164,7 +165,7 @@ describe('a login', () => {
     expect(await codes(owner, empty, 2, true)).toEqual([0, 0, 0])
     // A compacted topic would reject a record without a key.
     expect((await owner.produce(empty, ['a'])).errorCode).toBe(0)
-    expect(await codes(owner, empty, 2, false)).toEqual([0, 0, Code.invalidConfig])
+    expect(await codes(owner, empty, 2, false)).toEqual([0, 0, 0])
   })
 
   it("has the user's permissions and quotas, and ends with the user", async () => {

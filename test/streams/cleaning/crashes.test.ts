@@ -1,10 +1,11 @@
 /** Whole simulated nodes lose their power during the migration of a compacted topic, and during its first pass. */
 import { expect, it } from 'vitest'
 import { Cluster, namesOn } from '../support/cluster.ts'
+import { delaySegmentWrites } from '../support/held-writes.ts'
 
 const KEYS = [...'abcabdaeb']
 const CURRENT = ['2 c', '5 d', '6 a', '7 e', '8 b']
-/** With all runs, the power is cut after every event of the simulator. */
+/** The power is cut after each checkpoint, and after this many events of the simulator. */
 const STRIDE = process.env.MESHMQ_RUNS === 'all' ? 1 : 13
 
 /** Returns a cluster that has written a compacted topic in machine version 5, and has just left that version. */
@@ -48,19 +49,29 @@ async function expectCleaned(cluster: Cluster): Promise<void> {
 }
 
 it('A single node keeps every last value, at whichever step it loses its power', async () => {
-  for (let steps = 0, isOver = false; !isOver; steps += STRIDE) {
+  for (let lastCut = 0, isOver = false; !isOver; ) {
     const cluster = await upgraded(1)
     const node = cluster.nodes[0]!
     const { checkpointing, replica } = node.core!
-    const end = cluster.scheduler.steps + steps
+    // The files are slower than the checkpoints. A write that has not begun at the crash never does.
+    let isSlow = true
+    delaySegmentWrites(node.disk.files, async () => {
+      if (isSlow) await new Promise<void>((resolve) => cluster.scheduler.after(150, () => isSlow && resolve()))
+    })
+    const start = cluster.scheduler.steps
+    let { durable } = checkpointing.checkpointer
     // A checkpoint after each entry frees the log and the old files as early as possible.
     let index = 0
     await cluster.until(() => {
       if (index < replica.machine.appliedIndex) void checkpointing.checkpointer.reach(replica.machine.appliedIndex)
       index = replica.machine.appliedIndex
-      return cluster.scheduler.steps >= end
+      const steps = cluster.scheduler.steps - start
+      if (steps <= lastCut) durable = checkpointing.checkpointer.durable
+      return steps >= lastCut + STRIDE || durable !== checkpointing.checkpointer.durable
     })
+    lastCut = cluster.scheduler.steps - start
     isOver = isCleaned(cluster) && namesOn(node).length === 1
+    isSlow = false
     node.crash(true)
     await cluster.restart()
     await expectCleaned(cluster)

@@ -80,6 +80,19 @@ it("A topic that gains compaction loses the limits of RabbitMQ's policies", asyn
   expect([retention(), await cleanedAfter(topic, 1)]).toEqual([{}, 'abc'])
 })
 
+it('A restart during a migration changes neither the times of the tail nor the records', async () => {
+  const { world, write, clean, fetch } = compactedTopic({}, { version: 5 })
+  for (const letters of ['ab', 'ca']) write(rowsOf(letters), { timestampMs: 900 })
+  world.advance(310_000)
+  world.machine.raise(MACHINE_VERSION)
+  write(rowsOf('d'), { timestampMs: 7 })
+  world.advance(1_000)
+  expect(await clean(2)).toEqual(['migrateRows', 'migrateRows'])
+  // Each entry compares the machine with a restarted one.
+  world.advance(1)
+  expect((await fetch()).map(({ offset }) => offset)).toEqual([1, 2, 3, 4])
+})
+
 it('A user near the quota diskBytes gets an early pass, and then pays only for what remains', async () => {
   const { world, client, write, clean } = compactedTopic({})
   client.control({

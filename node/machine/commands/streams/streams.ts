@@ -173,9 +173,6 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   if (fields.validateOnly === true) return undefined
   if (isCompacted !== (stream.kind === 'compacted')) {
     setCompacted(context.state, stream, isCompacted)
-    // No policy applies to a compacted stream: its limits would remove the last values of keys.
-    if (isCompacted) stream.policies = undefined
-    else markCreated(context.state, name)
     context.state.timers.stop(stream.ageCheck)
   }
   for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
