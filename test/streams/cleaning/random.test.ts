@@ -1,5 +1,6 @@
 /** Random writes, transactions, trims, changes of configs, migrations and passes, beside a list of all records. */
 import { expect, it } from 'vitest'
+import { messageKeyOf } from '../../../node/record-batches/message.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { Chooser } from '../../machine/random/draws.ts'
 import { expectEqual } from '../../support/equal.ts'
@@ -102,7 +103,12 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
       world.timeMs += DELETE_RETENTION_MS
       await topic.clean()
     })
-    if (rows !== undefined) expectEqual(valuesOf(rows), valuesOf(expected()))
+    // The SDK's tombstone for a binary or long key has the hash of that key, as its values do.
+    const unhashed = (row: Row) => ({
+      ...row,
+      key: KEYS.find((key) => messageKeyOf(Buffer.from(key, 'latin1')) === row.key) ?? row.key,
+    })
+    if (rows !== undefined) expectEqual(valuesOf(rows.map(unhashed)), valuesOf(expected()))
   }
 
   if (machine.version === 5) {
