@@ -29,6 +29,7 @@ import { DryRun } from './dry-run.ts'
 import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
+import { beginMigration } from './lifecycle/migration.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { limitUsageOf } from './limit-usage.ts'
@@ -134,6 +135,7 @@ export class Machine {
     state.machineVersion = version
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
+    if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

@@ -44,6 +44,8 @@ export interface PageStoreOptions {
    * counted. The log still has these messages, so the pages do not count as lost.
    */
   readonly isHeldBack: (name: string, end: number) => boolean
+  /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
+  readonly isReplaced: (name: string) => boolean
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
   /** Frees disk space by removing files that are no longer needed. Resolves with false if there are none. */
@@ -162,15 +164,23 @@ export class PageStore {
   }
 
   /**
-   * Copies pages from other members while a checkpoint is installed. Resolves with true if each page is now synced on
-   * this node or is lost.
+   * Copies pages from other members for an install or a rewrite. Resolves with true if each page is now synced on
+   * this node or, if the caller `acceptsLoss`, is lost.
    */
-  async copy(segment: StreamSegment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
+  async copy(
+    segment: StreamSegment,
+    page: number,
+    count: number,
+    others: readonly string[],
+    signal: AbortSignal,
+    acceptsLoss = true,
+  ) {
     const { name } = segment
     this.markWritten(name, 0)
     const pages = await this.#fetch(segment, page, await this.#readHere(name, page, count), others, signal)
     // Pages that were already in the file are written again, because a process that crashed may not have synced them.
     if (!(await this.#write(rangesOf(name, page, pages.bytes, pages.isIntact)))) return false
+    if (!acceptsLoss) return !pages.isIntact.includes(false)
     if (pages.isFinal) this.#noteLoss(name, page, pages)
     return pages.isFinal
   }
@@ -263,7 +273,7 @@ export class PageStore {
   }
 
   #noteLoss(name: string, page: number, { isIntact }: ReadPages): void {
-    if (!isIntact.includes(false) || this.#lost.has(name)) return
+    if (!isIntact.includes(false) || this.#lost.has(name) || this.#options.isReplaced(name)) return
     this.#lost.add(name)
     const what = 'no member has these pages of a stream: their messages are lost, unless a copy of the file is put back'
     this.#options.logger.error(what, { name, page: page + isIntact.indexOf(false) })

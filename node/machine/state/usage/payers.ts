@@ -13,16 +13,8 @@ import type { State } from '../state.ts'
 export function payerOf({ users }: State, user: string | undefined): string | undefined {
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
-  const { diskBytes, redisKeys, redisBytes, compactedKeys, compactedBytes, queuedMessages, delayedMessages } = quotas
-  return (diskBytes ??
-    redisKeys ??
-    redisBytes ??
-    compactedKeys ??
-    compactedBytes ??
-    queuedMessages ??
-    delayedMessages) === undefined
-    ? undefined
-    : user
+  const { diskBytes, redisKeys, redisBytes, queuedMessages, delayedMessages } = quotas
+  return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined ? undefined : user
 }
 
 /** Whether the user has `diskBytes` or `queuedMessages`. Only then do queues and uncompacted streams count its messages. */

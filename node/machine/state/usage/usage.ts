@@ -31,8 +31,6 @@ export class Usage {
   readonly diskBytes = new Tally()
   readonly queuedMessages = new Tally()
   readonly delayedMessages = new Tally()
-  readonly compactedKeys = new Tally()
-  readonly compactedBytes = new Tally()
   readonly redisKeys = new Tally()
   readonly redisBytes = new Tally()
   // By the creator of each stream.
