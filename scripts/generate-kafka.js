@@ -18,15 +18,15 @@ const OFFER = {
   Fetch: [4, 12],
   ListOffsets: [1, 7],
   Metadata: [0, 12],
-  OffsetCommit: [2, 8],
-  OffsetFetch: [1, 8],
+  OffsetCommit: [2, 9],
+  OffsetFetch: [1, 9],
   FindCoordinator: [0, 4],
   JoinGroup: [0, 9],
   Heartbeat: [0, 4],
   LeaveGroup: [0, 5],
   SyncGroup: [0, 5],
   DescribeGroups: [0, 5],
-  ListGroups: [0, 4],
+  ListGroups: [0, 5],
   SaslHandshake: [0, 1],
   ApiVersions: [0, 4],
   CreateTopics: [2, 7],
@@ -49,6 +49,7 @@ const OFFER = {
   OffsetDelete: [0, 0],
   DescribeCluster: [0, 1],
   ConsumerGroupHeartbeat: [0, 1],
+  ConsumerGroupDescribe: [0, 1],
 }
 
 const [folder] = process.argv.slice(2)

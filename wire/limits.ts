@@ -216,6 +216,13 @@ export const limits = {
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
   /**
+   * Topics in the distinct subscriptions of a Kafka group of the type `consumer`. The same limit applies to the sum of
+   * the members of each set of topics that have the same subscribers. Both bound the work of an assignor.
+   */
+  subscribedTopicsPerGroupMax: 50_000,
+  /** The metadata and assignments, in base64, that one entry decodes to convert a classic Kafka group with members. */
+  upgradedGroupCharactersMax: 2 * 1024 * 1024,
+  /**
    * Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. Before
    * machine version 6 the limit is lower.
    */

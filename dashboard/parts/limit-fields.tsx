@@ -18,6 +18,7 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   redisBytes: 'Bytes of Redis values',
   redisGroups: 'Redis groups',
   redisPendingEntries: 'Pending entries of Redis groups',
+  groupMembers: 'Members of Kafka groups',
   committedOffsets: 'Committed offsets',
   producers: 'Kafka producers',
 }

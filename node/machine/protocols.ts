@@ -3,8 +3,10 @@
  * The core's own tables of commands, timers and checkpoint sections include the rows from here.
  */
 
+import { assignmentSections } from './kafka/checkpoint/assignments.ts'
 import { kafkaGroupSections } from './kafka/checkpoint/groups.ts'
 import { producerSections } from './kafka/checkpoint/producers.ts'
+import { reconcileMember, releaseMember } from './kafka/commands/consumer-protocol.ts'
 import { joinGroup, leaveGroup, syncGroup } from './kafka/commands/members.ts'
 import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } from './kafka/commands/producers.ts'
 import { kafkaLags } from './kafka/lag.ts'
@@ -40,7 +42,7 @@ export { RedisView } from './redis/view.ts'
 
 export const protocolLags = [kafkaLags, redisLags]
 
-export const protocolSections = { ...kafkaGroupSections, ...producerSections, ...redisSections }
+export const protocolSections = { ...kafkaGroupSections, ...assignmentSections, ...producerSections, ...redisSections }
 
 export const protocolCommands = {
   // Kafka
@@ -54,6 +56,8 @@ export const protocolCommands = {
   commitOffsets: { apply: offsetCommit, machineVersion: 5 },
   deleteOffsets: { apply: offsetDelete, machineVersion: 5 },
   deleteConsumerGroup: { apply: deleteGroup, machineVersion: 5 },
+  reconcileGroupMember: { apply: reconcileMember, machineVersion: 6 },
+  releaseGroupMember: { apply: releaseMember, machineVersion: 6 },
   // SQS
   take: { apply: receiveMessage, machineVersion: 5 },
   settleDetached: { apply: deleteOrChangeVisibility, machineVersion: 5 },
@@ -99,6 +103,7 @@ export function createState(): State {
       redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
       redisPendingEntries: (user) => redis.byCreator.get(user)?.pending ?? 0,
       committedOffsets: (user) => kafka.consumerGroups.offsetsByUser.of(user),
+      groupMembers: (user) => kafka.consumerGroups.membersByUser.of(user),
       producers: (user) => kafka.producers.rowsByUser.of(user),
     },
     afterCreation: markSharedName,

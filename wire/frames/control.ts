@@ -6,7 +6,12 @@
 
 import { FrameKind, LOG_HEADER_BYTES, type LogHeader, viewOf, writeLogHeader } from '../frame.ts'
 import type { LimitName } from '../model/cluster-limits.ts'
-import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
+import type {
+  ConsumerProtocolCommand,
+  KafkaGroupCommand,
+  MemberIdentity,
+  PartitionOffset,
+} from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
 import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/permissions.ts'
@@ -318,6 +323,7 @@ export type ControlCommand =
    */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   | KafkaGroupCommand
+  | ConsumerProtocolCommand
   /** Creates or replaces a schedule. The next due time of an existing one stays, unless its timing rule changes. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
   /** Deletes the schedule. Result: { count }, 1 if it existed and else 0. */

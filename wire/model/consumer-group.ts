@@ -1,20 +1,29 @@
 /**
  * Kafka's consumer groups: members that divide the partitions of streams among themselves, and commit the offsets that
- * they have reached. The cluster coordinates the members, and does not interpret their metadata or their assignments.
- * The error messages are part of the replicated state.
+ * they have reached. In a classic group, the cluster does not interpret the members' metadata and assignments. In a
+ * group of the type `consumer`, it assigns the partitions itself. The error messages are part of the replicated state.
  */
+import type { Assignor, GroupAssignmentView, MembershipView } from './group-assignment.ts'
 
 /** The interval at which a node tells the cluster which Kafka group members have sent it heartbeats, milliseconds. */
 export const HEARTBEAT_REPORT_MS = 1_000
 
 /**
  * The state of a consumer group. A rebalance has two phases: in `joining` the group waits for all members to join
- * again, and in `syncing` for the assignments of its leader.
+ * again, and in `syncing` for the assignments of its leader. With Kafka's `group.protocol=consumer`, the phases are
+ * `assigning`, until the cluster has computed a new assignment, and `reconciling`, until all members have adopted it.
  */
-export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
+export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable' | 'assigning' | 'reconciling'
 
 /** All states of a Kafka group. Never reorder this list: checkpoints store indexes into it. */
-export const consumerGroupStates: readonly ConsumerGroupState[] = ['empty', 'joining', 'syncing', 'stable']
+export const consumerGroupStates: readonly ConsumerGroupState[] = [
+  'empty',
+  'joining',
+  'syncing',
+  'stable',
+  'assigning',
+  'reconciling',
+]
 
 /** The position of a Kafka or Redis consumer group in one stream. */
 export interface ConsumerGroupStats {
@@ -138,6 +147,37 @@ export type KafkaGroupCommand =
   /** DeleteGroups. Deletes an empty group with its offsets. */
   | { readonly type: 'deleteConsumerGroup'; readonly group: string }
 
+export type ClassicJoin = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
+
+/** The commands for Kafka's ConsumerGroupHeartbeat. Both exist since machine version 6. */
+export type ConsumerProtocolCommand =
+  /** Adds or updates a member, and moves it toward its target. An absent field keeps its value. */
+  | (MemberIdentity & {
+      readonly type: 'reconcileGroupMember'
+      /** The member epoch that the client knows, or 0 to join. A join needs `subscription` and `rebalanceTimeoutMs`. */
+      readonly epoch: number
+      readonly client: string
+      readonly host: string
+      readonly sessionTimeoutMs: number
+      /** The member is removed if it takes longer than this to revoke partitions. */
+      readonly rebalanceTimeoutMs?: number | undefined
+      readonly rack?: string | undefined
+      readonly assignor?: Assignor | undefined
+      /** The sender evaluates `regex`, and lists the matching streams in `matches`. */
+      readonly subscription?:
+        | { readonly topics: readonly string[]; readonly regex: string; readonly matches: readonly string[] }
+        | undefined
+      /** Whether the client has given up all partitions that it had to revoke in `epoch`. */
+      readonly hasRevoked?: boolean | undefined
+    })
+  /** Removes a member, unless it has joined again after `epoch`. */
+  | (MemberIdentity & {
+      readonly type: 'releaseGroupMember'
+      readonly epoch: number
+      /** A static member stays in the group until its session times out, so that its instance can restart. */
+      readonly isTemporary?: boolean | undefined
+    })
+
 export interface MemberView {
   /** Identifies the member in the whole cluster. Nodes use this number to report the member's heartbeats. */
   readonly number: number
@@ -150,13 +190,21 @@ export interface MemberView {
   readonly assignment: string
   /** Whether the member has joined in this rebalance, and is waiting for the other members. */
   readonly isJoining: boolean
+  /** Whether the member belongs to this generation, but has not sent SyncGroup yet. */
+  readonly mustSync: boolean
+  readonly rebalanceTimeoutMs: number
+  /** Undefined in a classic group. */
+  readonly membership: MembershipView | undefined
 }
 
 /** A Kafka group in the node's replica. The object changes as entries are applied. */
 export interface KafkaGroupView {
   readonly name: string
   readonly state: ConsumerGroupState
+  /** In a group of the type `consumer`, this is the group epoch. */
   readonly generation: number
+  /** Defined if the group has the type `consumer`. */
+  readonly assignment: GroupAssignmentView | undefined
   /** The kind of group that its members have named, such as `consumer`. Empty if it has never had a member. */
   readonly protocolType: string
   /**
@@ -176,18 +224,56 @@ export interface MemberRejection {
   readonly message: string
 }
 
-/** Returns a rejection if the group has no such member, or if `generation` is given and is not the current one. */
-export function memberRejection(
+const UNKNOWN_MEMBER: MemberRejection = { code: 'UnknownMember', message: 'the consumer group has no such member' }
+
+/** Whether the member uses JoinGroup and SyncGroup, which it can do in both types of group. */
+export function isClassic({ protocols }: MemberView): boolean {
+  return protocols.length > 0
+}
+
+/** Returns a rejection if the group has no such member of either protocol. */
+export function unknownMemberRejection(
   group: KafkaGroupView | undefined,
   { member, instance }: Omit<MemberIdentity, 'group'>,
-  generation?: number,
 ): MemberRejection | undefined {
   const found = instance === undefined ? group?.members.get(member) : group?.instances.get(instance)
-  if (group === undefined || found === undefined) {
-    return { code: 'UnknownMember', message: 'the consumer group has no such member' }
-  }
-  if (found.id !== member) return { code: 'MemberFenced', message: 'a newer member has the same instance id' }
-  return generation === undefined || generation === group.generation ? undefined : staleGeneration(group)
+  if (found === undefined) return UNKNOWN_MEMBER
+  return found.id === member ? undefined : { code: 'MemberFenced', message: 'a newer member has the same instance id' }
+}
+
+/** Returns a rejection if the group has no such classic member, or if `generation` is given and is not the member's. */
+export function memberRejection(
+  group: KafkaGroupView | undefined,
+  identity: Omit<MemberIdentity, 'group'>,
+  generation?: number,
+): MemberRejection | undefined {
+  const rejection = unknownMemberRejection(group, identity)
+  if (group === undefined || rejection !== undefined) return rejection
+  const member = group.members.get(identity.member)!
+  if (!isClassic(member)) return UNKNOWN_MEMBER
+  const current = member.membership?.epoch ?? group.generation
+  return generation === undefined || generation === current ? undefined : staleGeneration(group)
+}
+
+/**
+ * Returns a rejection if the group has no such member of the consumer protocol, or if the member cannot have `epoch`.
+ * An earlier epoch is accepted, since the response with the current one may have been lost.
+ */
+export function heartbeatRejection(
+  group: KafkaGroupView | undefined,
+  identity: Omit<MemberIdentity, 'group'>,
+  epoch?: number,
+): MemberRejection | undefined {
+  const rejection = unknownMemberRejection(group, identity)
+  if (group === undefined || rejection !== undefined) return rejection
+  const member = group.members.get(identity.member)!
+  if (isClassic(member)) return UNKNOWN_MEMBER
+  const membership = member.membership!
+  return epoch !== undefined && (membership.isAway || epoch > membership.epoch) ? staleEpoch(membership) : undefined
+}
+
+export function staleEpoch({ epoch, isAway }: MembershipView): MemberRejection {
+  return { code: 'StaleGeneration', message: isAway ? 'the member has left' : `the member is at epoch ${epoch}` }
 }
 
 export function staleGeneration(group: KafkaGroupView | undefined): MemberRejection {

@@ -36,6 +36,8 @@ export const quotaNouns = {
   committedOffsets: 'committed offsets',
   /** The user's Kafka producers, plus the partitions that each has written to. */
   producers: 'Kafka producers and their partitions',
+  /** The user's members of Kafka consumer groups, with either group protocol. */
+  groupMembers: 'members of Kafka consumer groups',
 } as const
 
 /** The name of a quota. */

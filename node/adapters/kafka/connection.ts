@@ -29,7 +29,14 @@ const LARGE_BYTES = 2 * 1024 * 1024
  * The requests that may exceed `LARGE_BYTES`. Of these, only a large Produce is served. The others get an error
  * response about their size at once. Any other large request closes the connection.
  */
-const LARGE_APIS: readonly ApiName[] = ['Produce', 'JoinGroup', 'SyncGroup', 'OffsetCommit', 'TxnOffsetCommit']
+const LARGE_APIS: readonly ApiName[] = [
+  'Produce',
+  'JoinGroup',
+  'SyncGroup',
+  'ConsumerGroupHeartbeat',
+  'OffsetCommit',
+  'TxnOffsetCommit',
+]
 /** The most requests of a connection that may be waiting for their responses. */
 const PENDING_MAX = 64
 /** The idle timeout, like Kafka's connections.max.idle.ms, and the time within which a large request must arrive. */

@@ -18,6 +18,10 @@ export const kafka: Adapter<KafkaOptions> = {
     autoCreateTopics: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
     partitions: (value) =>
       Number.isInteger(value) && Number(value) >= 1 ? undefined : 'must be a whole number from 1 on',
+    consumerSessionTimeoutMs: (value) =>
+      Number.isInteger(value) && Number(value) >= 6_000 && Number(value) <= 1_800_000
+        ? undefined
+        : 'must be a whole number from 6000 to 1800000',
   },
   addressFlags: { advertise: "the address that the node tells Kafka's clients" },
   async load() {

@@ -61,7 +61,12 @@ export const Code = {
   unstableOffsetCommit: 88,
   producerFenced: 90,
   unknownTopicId: 100,
+  fencedMemberEpoch: 110,
+  unreleasedInstanceId: 111,
+  unsupportedAssignor: 112,
+  staleMemberEpoch: 113,
   mismatchedEndpointType: 114,
+  invalidRegularExpression: 128,
 } as const
 export type Code = (typeof Code)[keyof typeof Code]
 

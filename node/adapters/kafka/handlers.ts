@@ -3,8 +3,9 @@
 import { createAcls, deleteAcls, describeAcls } from './acls/administration.ts'
 import { apis } from './codec/specification.ts'
 import type { ApiName, Response } from './codec/types.ts'
-import { deleteGroups, describeGroups, listGroups } from './groups/administration.ts'
-import { consumerGroupHeartbeat, heartbeat, joinGroup, leaveGroup, syncGroup } from './groups/members.ts'
+import { consumerGroupDescribe, deleteGroups, describeGroups, listGroups } from './groups/administration.ts'
+import { consumerGroupHeartbeat } from './groups/consumer-protocol.ts'
+import { heartbeat, joinGroup, leaveGroup, syncGroup } from './groups/members.ts'
 import { offsetCommit, offsetDelete, offsetFetch } from './groups/offsets.ts'
 import { fetch } from './partitions/fetch.ts'
 import { listOffsets } from './partitions/list-offsets.ts'
@@ -27,6 +28,7 @@ export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   Heartbeat: heartbeat,
   LeaveGroup: leaveGroup,
   ConsumerGroupHeartbeat: consumerGroupHeartbeat,
+  ConsumerGroupDescribe: consumerGroupDescribe,
   OffsetCommit: offsetCommit,
   OffsetFetch: offsetFetch,
   OffsetDelete: offsetDelete,

@@ -10,4 +10,6 @@ export interface KafkaOptions {
   readonly autoCreateTopics?: boolean | undefined
   /** The partitions of a topic for which the client names no number. Default 1. */
   readonly partitions?: number | undefined
+  /** A member with `group.protocol=consumer` is removed after this long without a heartbeat. Default 45,000. */
+  readonly consumerSessionTimeoutMs?: number | undefined
 }

@@ -49,6 +49,7 @@ const quotaFlags = {
   redisPendingEntries: ['--max-redis-pending-entries', 'maxRedisPendingEntries'],
   committedOffsets: ['--max-committed-offsets', 'maxCommittedOffsets'],
   producers: ['--max-producers', 'maxProducers'],
+  groupMembers: ['--max-group-members', 'maxGroupMembers'],
 } as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {

@@ -110,6 +110,11 @@ export const Section = {
   consumerGroupMembers: 97,
   memberProtocols: 98,
   committedOffsets: 99,
+  /** This section and the next three belong to Kafka groups of the type `consumer`. */
+  subscribedStreams: 184,
+  memberships: 185,
+  subscriptionNames: 186,
+  memberPartitions: 187,
   /** Streams that track the last offset of each key. */
   streamKeys: 82,
   keyOffsets: 83,

@@ -76,6 +76,8 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['joinConsumerGroup', 'group'],
   ['syncConsumerGroup', 'group'],
   ['leaveConsumerGroup', 'group'],
+  ['reconcileGroupMember', 'group'],
+  ['releaseGroupMember', 'group'],
   ['commitOffsets', 'group'],
   ['deleteOffsets', 'group'],
   ['deleteConsumerGroup', 'group'],

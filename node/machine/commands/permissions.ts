@@ -157,6 +157,8 @@ const needs: Readonly<Record<ControlCommand['type'], Check>> = {
   joinConsumerGroup: nothing,
   syncConsumerGroup: nothing,
   leaveConsumerGroup: nothing,
+  reconcileGroupMember: nothing,
+  releaseGroupMember: nothing,
   commitOffsets: nothing,
   deleteOffsets: nothing,
   deleteConsumerGroup: nothing,

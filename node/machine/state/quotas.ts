@@ -29,6 +29,7 @@ const counters: { readonly [Q in Quota]: (state: State, user: string) => number 
   redisPendingEntries: ({ protocols }, user) => protocols.usage.redisPendingEntries(user),
   committedOffsets: ({ protocols }, user) => protocols.usage.committedOffsets(user),
   producers: ({ protocols }, user) => protocols.usage.producers(user),
+  groupMembers: ({ protocols }, user) => protocols.usage.groupMembers(user),
 }
 
 export function usageOf(state: State, user: string): QuotaUsage {

@@ -848,7 +848,10 @@ export interface Protocols {
   readonly redis: unknown
   /** How much a user has of each quota that concerns one protocol. */
   readonly usage: Readonly<
-    Record<'redisGroups' | 'redisPendingEntries' | 'committedOffsets' | 'producers', (user: string) => number>
+    Record<
+      'redisGroups' | 'redisPendingEntries' | 'committedOffsets' | 'producers' | 'groupMembers',
+      (user: string) => number
+    >
   >
   /** Lets the protocols react to a newly created queue or stream. It is not called when a checkpoint is restored. */
   afterCreation(state: State, created: Queue | Stream): void

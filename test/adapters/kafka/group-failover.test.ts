@@ -9,6 +9,7 @@ import type { NodeProcess } from '../../proof/process-cluster.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { connected, KAFKA } from './cluster.ts'
+import { TestConsumer } from './group-consumer.ts'
 import { TestMember } from './group-member.ts'
 
 const HOUR_MS = 3_600_000
@@ -43,6 +44,9 @@ it("A group has no rebalance when its coordinator's node dies, which is also the
   await consumer.subscribe({ topic: 'orders', fromBeginning: true })
   await consumer.run({ eachMessage: async ({ message }) => void read.push(String(message.value)) })
   expect(await member.commit('orders', [1])).toEqual([0])
+  const modern = new TestConsumer(await clientOf(leader), 'modern', 'a')
+  await modern.join(['orders'])
+  const { epoch } = modern
 
   await leader.kill()
   await cluster.leader()
@@ -50,6 +54,8 @@ it("A group has no rebalance when its coordinator's node dies, which is also the
   await eventually(async () => (await member.client.call('FindCoordinator', { key: groupId }, 3)).port !== port)
   expect([await member.heartbeat(), await member.committed()]).toEqual([0, ['orders 0 1']])
   expect([await member.commit('orders', [2]), (await member.describe()).groupState]).toEqual([[0], 'Stable'])
+  modern.client = member.client
+  expect([await modern.heartbeat(), modern.epoch]).toEqual([[[0]], epoch])
   await member.client.produce('orders', ['after'])
   await eventually(() => read.includes('after'))
 })

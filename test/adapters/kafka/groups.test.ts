@@ -95,10 +95,6 @@ describe('the members of a group', () => {
     expect(await codeOf({}, 'sticky')).toBe(Code.inconsistentGroupProtocol)
     for (const bytes of [600_000, 1_500_000])
       expect(await codeOf({ metadata: Buffer.alloc(bytes) })).toBe(Code.messageTooLarge)
-    expect(await first.client.call('ConsumerGroupHeartbeat', { groupId })).toMatchObject({
-      errorCode: Code.unsupportedVersion,
-      errorMessage: expect.stringContaining('group.protocol=classic'),
-    })
     expect(await first.heartbeat()).toBe(0)
   })
 

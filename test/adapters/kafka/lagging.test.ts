@@ -11,6 +11,7 @@ import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { addTokenUser } from '../../support/token-user.ts'
 import { KAFKA, wireClientOf } from './cluster.ts'
+import { TestConsumer } from './group-consumer.ts'
 import { TestMember } from './group-member.ts'
 
 const HOUR_MS = 3_600_000
@@ -22,6 +23,7 @@ const queries = {
     return errorCode || `offset ${offset}`
   },
   committed: (client: WireClient) => new TestMember(client, 'g').committed('old'),
+  heartbeat: (client: WireClient) => new TestConsumer(client, 'modern', 'a').heartbeat({ memberEpoch: 2 }),
   metadata: async (client: WireClient) => {
     const { topics } = await client.call('Metadata', { topics: [{ name: 'new' }], allowAutoTopicCreation: false })
     return topics[0]!.errorCode
@@ -33,7 +35,8 @@ const queries = {
 
 /** Starts a cluster in which `stall` keeps everything from reaching one follower, until `links.heal`. */
 async function startCluster() {
-  const options = { ...KAFKA, leaderlessCloseMs: HOUR_MS, nodeGraceMs: HOUR_MS, sessionLeaseMs: HOUR_MS }
+  const kafka = { ...KAFKA.kafka, consumerSessionTimeoutMs: HOUR_MS / 2 }
+  const options = { kafka, leaderlessCloseMs: HOUR_MS, nodeGraceMs: HOUR_MS, sessionLeaseMs: HOUR_MS }
   const mesh = closeAfterTest(await TestMesh.prepare(options))
   const plans = mesh.ids.flatMap((from) => mesh.ids.filter((to) => to !== from).map((to) => ({ from, to })))
   const { ports, release } = await claimPorts(plans.length)
@@ -66,6 +69,7 @@ it('A node that is cut off tells its clients to try again, and has the right ans
   const { mesh, links, leader, lagging, stall } = await startCluster()
   const writer = await wireClientOf(mesh, leader)
   await writer.createTopic('old')
+  await new TestConsumer(await wireClientOf(mesh, lagging), 'modern', 'a').join(['old'])
   const readers = await Promise.all(
     Object.entries(queries).map(async ([name, query]) => ({ name, query, client: await wireClientOf(mesh, lagging) })),
   )
@@ -80,14 +84,18 @@ it('A node that is cut off tells its clients to try again, and has the right ans
   const elsewhere = Code.notLeaderOrFollower
   expect(await answers()).toEqual({
     ...{ end: elsewhere, fetchNew: elsewhere, fetchAhead: elsewhere, produce: elsewhere },
-    ...{ committed: Code.coordinatorNotAvailable, metadata: Code.leaderNotAvailable },
+    ...{
+      committed: Code.coordinatorNotAvailable,
+      heartbeat: Code.coordinatorNotAvailable,
+      metadata: Code.leaderNotAvailable,
+    },
   })
 
   links.heal()
   await eventually(async () => (await queries.metadata(await wireClientOf(mesh, lagging))) === 0)
   for (const reader of readers) reader.client = await wireClientOf(mesh, lagging)
   const right = { end: 'offset 2', committed: ['old 0 1'], metadata: 0, fetchNew: 0, fetchAhead: 0, produce: 0 }
-  expect(await answers()).toEqual(right)
+  expect(await answers()).toEqual({ ...right, heartbeat: [[0]] })
 })
 
 it('A user who loses a permission while the node catches up is denied, and is not told that there is nothing', async () => {

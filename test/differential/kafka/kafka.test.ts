@@ -6,6 +6,7 @@ import { freePorts } from '../../support/place.ts'
 import { seeds } from '../seeds.ts'
 import { type Kafka, startKafka } from './broker.ts'
 import { compare, showMismatch, showSequence, shrink } from './compare.ts'
+import { consumerProtocolCases, runCase } from './consumer-protocol.ts'
 import { differences } from './differences.ts'
 import { drawSteps } from './draw.ts'
 import { Side } from './side.ts'
@@ -34,6 +35,11 @@ it('topic configs have the names, types, defaults and ranges that they have in K
   await Promise.all(sides.map((side) => side.close()))
   // meshmq syncs every record.
   expect(found).toEqual({ ...expected, 'flush.messages': '5 1' })
+})
+
+it.for(Object.keys(consumerProtocolCases))('group.protocol=consumer: %s', { timeout: 300_000 }, async (name) => {
+  const [expected, found] = await Promise.all([kafka, { port: portOf(mesh) }].map((broker) => runCase(name, broker)))
+  expect(found).toEqual(expected)
 })
 
 it.concurrent.for(seeds(200))('meshmq answers as Kafka does, seed %i', { timeout: 900_000 }, async (seed) => {

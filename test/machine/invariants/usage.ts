@@ -58,6 +58,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     transaction?.held.forEach(addLogged)
   }
   for (const range of producers.committed) addLogged(range)
+  for (const { user } of consumerGroups.members.values()) add(user, 'groupMembers', 1)
   for (const { creator, offsets } of consumerGroups.byName.values()) {
     for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
   }

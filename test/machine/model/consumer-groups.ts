@@ -207,10 +207,14 @@ function join(
   if (isNew && same !== undefined) return 'Validation'
   if (known === undefined && (excessOfCluster(model, 'consumerGroups') ?? excessOf(model, session.user, 'queues')))
     return 'LimitExceeded'
+  const isRejoin = !isNew && (same?.status !== 'pending' || instance !== undefined)
+  const former = instance === undefined ? same : known?.members.find((each) => each.instance === instance)
+  if (!isRejoin && former?.user !== session.user && excessOf(model, session.user, 'groupMembers'))
+    return 'LimitExceeded'
   const group = known ?? create(model, session, command.group)
   const settings = { protocols, sessionTimeoutMs, rebalanceTimeoutMs }
 
-  if (!isNew && (same?.status !== 'pending' || instance !== undefined)) {
+  if (isRejoin) {
     const code = memberCode(group, command)
     if (same === undefined || code !== undefined) return code
     same.heardMs = model.timeMs
@@ -220,10 +224,10 @@ function join(
     rebalance(model, group)
     return undefined
   }
-  const former = instance === undefined ? same : group.members.find((each) => each.instance === instance)
   const member: ModelMember = {
     ...{ number: model.generatedId(), id, instance, client: command.client, host: command.host, ...settings },
     ...{ assignment: former?.assignment ?? '', heardMs: model.timeMs, disruptedMs: 0 },
+    user: model.machineVersion < 6 ? '' : session.user,
     status: isPending ? 'pending' : 'idle',
   }
   group.members = [...group.members.filter((each) => each !== former), member]

@@ -119,6 +119,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
     diskBytes: diskBytesOf(model, user),
     streamBindings: sumOf(streams.map(({ patterns }) => patterns.size)),
+    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => each.user === user).length,
     committedOffsets: sumOf(
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
     ),

@@ -26,10 +26,15 @@ export const PRODUCER_COMMANDS = [
   ...(['configureStream', 'growStream', 'trimStream'] as const),
 ]
 export type ProducerCommand = Extract<ControlCommand, { readonly type: (typeof PRODUCER_COMMANDS)[number] }>
-export type ModelCommand = Exclude<ControlCommand, ProducerCommand>
+/** Simulated consumers send these (test/machine/kafka/groups/consumers.ts). */
+export const CONSUMER_PROTOCOL_COMMANDS = ['reconcileGroupMember', 'releaseGroupMember'] as const
+export type ModelCommand = Exclude<
+  ControlCommand,
+  ProducerCommand | { readonly type: (typeof CONSUMER_PROTOCOL_COMMANDS)[number] }
+>
 
 export function isModelCommand(command: ControlCommand): command is ModelCommand {
-  return !PRODUCER_COMMANDS.some((type) => type === command.type)
+  return ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS].some((type) => type === command.type)
 }
 
 export interface ModelMessage {
@@ -616,6 +621,7 @@ export function matches(pattern: readonly string[], topic: readonly string[]): b
 }
 
 export interface ModelMember {
+  readonly user: string
   readonly number: number
   readonly id: string
   readonly instance: string | undefined

@@ -9,6 +9,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import type { Operation, OperationFields, OperationType } from '../../../wire/redis/operations.ts'
+import { heartbeatOf, subscribing } from '../kafka/groups/consumers.ts'
 import { pipelineFrame } from '../redis/client.ts'
 import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
 import { finish } from './listings.ts'
@@ -203,6 +204,10 @@ export function largeState(size: number) {
     trimStream: [{ stream: 'long', partition: 0 }],
     configureStream: [{ stream: 'long', retention: { count: 2 }, compacted: false, config: '', formerConfig: '' }],
     deleteOffsets: [{ group: 'readers', generation: 2, partitions: offsets.slice(1) }],
+    reconcileGroupMember: ['a', 'b', 'a'].map((id) =>
+      heartbeatOf(id, 0, { subscription: subscribing('long', ...each((i) => `streams.${i}`)) }),
+    ),
+    releaseGroupMember: [{ group: 'g', member: 'a', epoch: 99 }],
     leaveConsumerGroup: [inGroup],
     deleteConsumerGroup: [{ group: 'idle' }],
     setRetention: [{ stream: 'long', retention: { count: 1, ageMs: 1 } }],

@@ -24,6 +24,7 @@ const elementLimits: Partial<Record<ApiName, ElementLimits>> = {
   Metadata: ALL_PARTITIONS,
   Fetch: ALL_PARTITIONS,
   ListOffsets: ALL_PARTITIONS,
+  ConsumerGroupHeartbeat: ALL_PARTITIONS,
   OffsetFetch: ALL_PARTITIONS,
   OffsetCommit: ALL_PARTITIONS,
   TxnOffsetCommit: ALL_PARTITIONS,

@@ -249,7 +249,7 @@ export const apis = {
   OffsetCommit: {
     key: 8,
     from: 2,
-    to: 8,
+    to: 9,
     flexibleFrom: 8,
     request: [
       { name: 'groupId', type: 'string' },
@@ -297,7 +297,7 @@ export const apis = {
   OffsetFetch: {
     key: 9,
     from: 1,
-    to: 8,
+    to: 9,
     flexibleFrom: 6,
     request: [
       { name: 'groupId', to: 7, type: 'string' },
@@ -317,6 +317,8 @@ export const apis = {
         from: 8,
         type: [
           { name: 'groupId', from: 8, type: 'string' },
+          { name: 'memberId', from: 9, nullableFrom: 9, initial: null, type: 'string' },
+          { name: 'memberEpoch', from: 9, initial: -1, type: 'int32' },
           {
             name: 'topics',
             isArray: true,
@@ -578,9 +580,12 @@ export const apis = {
   ListGroups: {
     key: 16,
     from: 0,
-    to: 4,
+    to: 5,
     flexibleFrom: 3,
-    request: [{ name: 'statesFilter', isArray: true, from: 4, type: 'string' }],
+    request: [
+      { name: 'statesFilter', isArray: true, from: 4, type: 'string' },
+      { name: 'typesFilter', isArray: true, from: 5, type: 'string' },
+    ],
     response: [
       { name: 'throttleTimeMs', from: 1, type: 'int32' },
       { name: 'errorCode', type: 'int16' },
@@ -591,6 +596,7 @@ export const apis = {
           { name: 'groupId', type: 'string' },
           { name: 'protocolType', type: 'string' },
           { name: 'groupState', from: 4, type: 'string' },
+          { name: 'groupType', from: 5, type: 'string' },
         ],
       },
     ],
@@ -1329,6 +1335,76 @@ export const apis = {
               { name: 'partitions', isArray: true, type: 'int32' },
             ],
           },
+        ],
+      },
+    ],
+  },
+  ConsumerGroupDescribe: {
+    key: 69,
+    from: 0,
+    to: 1,
+    flexibleFrom: 0,
+    request: [
+      { name: 'groupIds', isArray: true, type: 'string' },
+      { name: 'includeAuthorizedOperations', type: 'bool' },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      {
+        name: 'groups',
+        isArray: true,
+        type: [
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, initial: null, type: 'string' },
+          { name: 'groupId', type: 'string' },
+          { name: 'groupState', type: 'string' },
+          { name: 'groupEpoch', type: 'int32' },
+          { name: 'assignmentEpoch', type: 'int32' },
+          { name: 'assignorName', type: 'string' },
+          {
+            name: 'members',
+            isArray: true,
+            type: [
+              { name: 'memberId', type: 'string' },
+              { name: 'instanceId', nullableFrom: 0, initial: null, type: 'string' },
+              { name: 'rackId', nullableFrom: 0, initial: null, type: 'string' },
+              { name: 'memberEpoch', type: 'int32' },
+              { name: 'clientId', type: 'string' },
+              { name: 'clientHost', type: 'string' },
+              { name: 'subscribedTopicNames', isArray: true, type: 'string' },
+              { name: 'subscribedTopicRegex', nullableFrom: 0, initial: null, type: 'string' },
+              {
+                name: 'assignment',
+                type: [
+                  {
+                    name: 'topicPartitions',
+                    isArray: true,
+                    type: [
+                      { name: 'topicId', type: 'uuid' },
+                      { name: 'topicName', type: 'string' },
+                      { name: 'partitions', isArray: true, type: 'int32' },
+                    ],
+                  },
+                ],
+              },
+              {
+                name: 'targetAssignment',
+                type: [
+                  {
+                    name: 'topicPartitions',
+                    isArray: true,
+                    type: [
+                      { name: 'topicId', type: 'uuid' },
+                      { name: 'topicName', type: 'string' },
+                      { name: 'partitions', isArray: true, type: 'int32' },
+                    ],
+                  },
+                ],
+              },
+              { name: 'memberType', from: 1, initial: -1, type: 'int8' },
+            ],
+          },
+          { name: 'authorizedOperations', initial: -2147483648, type: 'int32' },
         ],
       },
     ],

@@ -1,10 +1,14 @@
-/** ListGroups, DescribeGroups and DeleteGroups. A user sees only the groups that it may read or configure. */
-import type { ConsumerGroupState, KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
+/** The requests that list, describe and delete groups. A user sees only the groups that it may read or configure. */
+import { type ConsumerGroupState, isClassic, type KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
+import { electAssignor, type PartitionId } from '../../../../wire/model/group-assignment.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
-import type { Handler } from '../request-context.ts'
+import type { Handler, RequestContext } from '../request-context.ts'
+import { mapInSlices } from '../slices.ts'
+import { topicIdOf } from '../topics/names.ts'
+import { partitionsByStream } from './assignments.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
 import { metadataOf } from './members.ts'
 
@@ -13,22 +17,27 @@ const stateNames: Readonly<Record<ConsumerGroupState, string>> = {
   joining: 'PreparingRebalance',
   syncing: 'CompletingRebalance',
   stable: 'Stable',
+  assigning: 'Assigning',
+  reconciling: 'Reconciling',
 }
+/** The epoch with which Kafka describes a static member that has left temporarily. */
+const AWAY_EPOCH = -2
 
 /**
  * Clients query every broker, and not all of them remove duplicates. So a node lists only the groups that are coordinated
  * at its address. Behind a load balancer these are all groups.
  */
-export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
+export const listGroups: Handler<'ListGroups'> = ({ statesFilter, typesFilter }, context) =>
   attempt(async () => {
     const { view, brokers } = context
     await context.catchUp()
-    const states = new Set(statesFilter.map((state) => state.trim().toLowerCase()))
+    const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)]
     const coordinates = brokers.ownSubjects()
-    const groups = view.consumerGroups().flatMap(({ name, protocolType, state }) => {
+    const groups = view.consumerGroups().flatMap(({ name, protocolType, state, assignment }) => {
       const [groupId, groupState] = [decodeName(name), stateNames[state]]
-      const isWanted = states.size === 0 || states.has(groupState.toLowerCase())
-      return isWanted && coordinates(groupId) ? { groupId, protocolType, groupState } : []
+      const groupType = assignment === undefined ? 'classic' : 'consumer'
+      const isWanted = hasState(groupState) && hasType(groupType)
+      return isWanted && coordinates(groupId) ? { groupId, protocolType, groupState, groupType } : []
     })
     return { groups }
   }, groupErrors)
@@ -36,15 +45,40 @@ export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
 export const describeGroups: Handler<'DescribeGroups'> = async (request, context) => {
   const describe = async (groupId: string) => {
     const group = groupNameOf(groupId) === undefined ? undefined : await currentGroup(context, groupId)
-    const deletes = context.may('configure group', groupNameOf(groupId)) ? [Operation.delete] : []
-    const operations = bitsOf([Operation.read, Operation.describe, ...deletes])
-    const authorizedOperations = request.includeAuthorizedOperations ? operations : undefined
-    return { ...(group === undefined ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
+    const authorizedOperations = request.includeAuthorizedOperations ? operationsOn(context, groupId) : undefined
+    // As in Kafka, this request knows only classic groups.
+    const isUnknown = group === undefined || group.assignment !== undefined
+    return { ...(isUnknown ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
   }
   const described = [...new Set(request.groups)].map(async (groupId) => {
     return { groupId, ...(await attempt(() => describe(groupId), groupErrors)) }
   })
   return { groups: await Promise.all(described) }
+}
+
+export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (request, context) => {
+  let names: Map<number, string> | undefined
+  const describe = async (groupId: string) => {
+    const group = await currentGroup(context, groupId)
+    // After this error, clients ask again with DescribeGroups.
+    if (group?.assignment === undefined)
+      throw new KafkaError(Code.groupIdNotFound, 'there is no such group of the type consumer')
+    if ([...group.assignment.streams.keys()].some((name) => !context.view.allows('streamMetadata', name))) {
+      throw new KafkaError(
+        Code.topicAuthorizationFailed,
+        "the user lacks the right 'read', 'write' or 'configure' for a topic of the group",
+      )
+    }
+    names ??= new Map(context.view.allStreamMetadata().map(({ id, name }) => [id, decodeName(name)]))
+    const authorizedOperations = request.includeAuthorizedOperations ? operationsOn(context, groupId) : undefined
+    return { ...assignmentsOf(context, group, names), authorizedOperations }
+  }
+  const groups = await mapInSlices(
+    [...new Set(request.groupIds)],
+    async (groupId) => ({ groupId, ...(await attempt(() => describe(groupId), groupErrors)) }),
+    (groupId) => context.view.consumerGroup(groupNameOf(groupId) ?? '')?.assignment?.owned.size ?? 1,
+  )
+  return { groups }
 }
 
 export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, context) => {
@@ -61,7 +95,50 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
   return { results: await Promise.all(results) }
 }
 
-/** Describes a group. Protocol, metadata and assignments are included only while the group is stable. */
+/** An empty filter accepts every name. */
+function filterOf(names: readonly string[]): (name: string) => boolean {
+  const wanted = new Set(names.map((name) => name.trim().toLowerCase()))
+  return (name) => wanted.size === 0 || wanted.has(name.toLowerCase())
+}
+
+function operationsOn(context: RequestContext, groupId: string): number {
+  const deletes = context.may('configure group', groupNameOf(groupId)) ? [Operation.delete] : []
+  return bitsOf([Operation.read, Operation.describe, ...deletes])
+}
+
+/** Describes a group of the type `consumer`. `names` has the topics by the ids of their streams. */
+function assignmentsOf(context: RequestContext, group: KafkaGroupView, names: ReadonlyMap<number, string>) {
+  const listed = (ids: Iterable<PartitionId>) => ({
+    topicPartitions: [...partitionsByStream(ids)].flatMap(([id, partitions]) =>
+      names.has(id) ? { topicId: topicIdOf(context, { id }), topicName: names.get(id), partitions } : [],
+    ),
+  })
+  const members = [...group.members.values()].map((member) => {
+    const { epoch, isAway, rack, subscription, assigned, revoking, target } = member.membership!
+    return {
+      memberId: member.id,
+      instanceId: member.instance,
+      rackId: rack || null,
+      memberEpoch: isAway ? AWAY_EPOCH : epoch,
+      clientId: member.client,
+      clientHost: `/${member.host}`,
+      subscribedTopicNames: subscription.topics,
+      subscribedTopicRegex: subscription.regex,
+      assignment: listed([...assigned.keys(), ...revoking.keys()]),
+      targetAssignment: listed(target),
+      memberType: isClassic(member) ? 0 : 1,
+    }
+  })
+  const epochs = { groupEpoch: group.generation, assignmentEpoch: group.assignment!.epoch }
+  return {
+    groupState: stateNames[group.state],
+    ...epochs,
+    assignorName: electAssignor(group.members.values()),
+    members,
+  }
+}
+
+/** Describes a classic group. Protocol, metadata and assignments are included only while the group is stable. */
 function descriptionOf(group: KafkaGroupView) {
   const isStable = group.state === 'stable'
   const members = [...group.members.values()].map((member) => ({

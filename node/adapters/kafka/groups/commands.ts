@@ -15,6 +15,8 @@ import type { RequestContext } from '../request-context.ts'
  * that is too large would end the session.
  */
 const COMMAND_BYTES_MAX = limits.smallMessageBytesMax
+/** A client id is truncated to this length, so that a member id has room for the client id and a UUID. */
+const CLIENT_CHARS_MAX = 200
 
 export const groupErrors: Translation = {
   UnknownMember: Code.unknownMemberId,
@@ -99,4 +101,9 @@ export async function send(
 /** Runs `work`, and resolves with Kafka's error code for its failure, or with `Code.none`. */
 export async function codeOf(work: () => Promise<void>, translation = groupErrors): Promise<Code> {
   return (await attempt(work, translation))?.errorCode ?? Code.none
+}
+
+/** Truncates an id to `CLIENT_CHARS_MAX`, without splitting a surrogate pair. */
+export function shortened(id: string): string {
+  return id.slice(0, CLIENT_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')
 }

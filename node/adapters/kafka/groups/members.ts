@@ -12,11 +12,14 @@ import {
   type MemberView,
   memberRejection,
 } from '../../../../wire/model/consumer-group.ts'
+import { freePartitions } from '../../../../wire/model/group-assignment.ts'
 import { every, systemClock } from '../../../base/clock.ts'
 import type { Request, Response } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { codeOf, groupErrors, identityOf, permittedGroup, send } from './commands.ts'
+import { classicAssignmentOf } from './assignments.ts'
+import { codeOf, groupErrors, identityOf, permittedGroup, send, shortened } from './commands.ts'
+import { outdatedSubscription } from './subscriptions.ts'
 
 /** Kafka's defaults of group.min.session.timeout.ms and group.max.session.timeout.ms. */
 const SESSION_MS_MIN = 6_000
@@ -28,8 +31,6 @@ const SKIP_ASSIGNMENT_FROM = 9
 const SYNC_PROTOCOL_FROM = 5
 /** From this version on, LeaveGroup has a list of members. */
 const LEAVE_LIST_FROM = 3
-/** A client id is truncated to this length, so that a member id has room for the client id and a UUID. */
-const CLIENT_CHARS_MAX = 200
 
 export const joinGroup: Handler<'JoinGroup'> = async (request, context) => ({
   memberId: request.memberId,
@@ -54,6 +55,11 @@ export const syncGroup: Handler<'SyncGroup'> = (request, context) =>
       })),
     })
     return await waitAsMember(context, identity, (group, member) => {
+      if (group.assignment !== undefined) {
+        if (member.membership!.epoch !== generation) throw rebalancing()
+        const assignment = classicAssignmentOf(group.assignment, member.membership!.assigned.keys())
+        return { protocolType: group.protocolType, protocolName: request.protocolName, assignment }
+      }
       if (group.state === 'joining' || group.generation !== generation) throw rebalancing()
       if (group.state !== 'stable') return undefined
       const assignment = Buffer.from(member.assignment, 'base64')
@@ -70,7 +76,7 @@ export const heartbeat: Handler<'Heartbeat'> = async (request, context) => {
       await context.catchUp()
     const [group, member] = findMember(context, identity, request.generationId)
     coordinator.hear(member.number)
-    if (group.state === 'joining') throw rebalancing()
+    if (group.state === 'joining' || (await mustReconcile(context, group, member))) throw rebalancing()
   })
   return { errorCode }
 }
@@ -89,12 +95,6 @@ export const leaveGroup: Handler<'LeaveGroup'> = (request, context) =>
     const retriable: readonly Code[] = [Code.coordinatorNotAvailable, Code.coordinatorLoadInProgress]
     return { errorCode: members.find(({ errorCode }) => retriable.includes(errorCode))?.errorCode, members }
   }, groupErrors)
-
-/** ConsumerGroupHeartbeat is advertised only to reject it. Otherwise librdkafka would wait for it without an error. */
-export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = () => ({
-  errorCode: Code.unsupportedVersion,
-  errorMessage: 'meshmq has only the classic consumer group protocol: set group.protocol=classic',
-})
 
 async function join(request: Request<'JoinGroup'>, context: RequestContext): Promise<Response<'JoinGroup'>> {
   const { version } = context
@@ -132,15 +132,29 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
   }
 }
 
+/** Whether a classic member of a group of the type `consumer` must join again to give up or get partitions. */
+async function mustReconcile(
+  context: RequestContext,
+  { assignment, generation }: KafkaGroupView,
+  { membership, mustSync }: MemberView,
+): Promise<boolean> {
+  if (assignment === undefined || membership === undefined) return false
+  if (mustSync || membership.epoch !== generation || membership.revoking.size > 0) return true
+  if (freePartitions(assignment, membership).length > 0) return true
+  // Such a group has no leader that would notice new topics and partitions.
+  return (await outdatedSubscription(context, assignment, membership.subscription)) !== undefined
+}
+
 /** Builds the JoinGroup response. Only the leader gets the list of members. */
 function generationFor(
   group: KafkaGroupView,
-  { id: memberId }: MemberView,
+  { id: memberId, membership, protocols }: MemberView,
   version: number,
   previousLeader: string,
 ): Response<'JoinGroup'> {
   const { generation: generationId, protocolType, protocol: protocolName, leader } = group
   const answer = { generationId, protocolType, protocolName, leader, memberId }
+  if (membership !== undefined) return { ...answer, generationId: membership.epoch, protocolName: protocols[0]!.name }
   if (leader !== memberId) return answer
   // A leader with static membership that rejoins a stable group after a restart must not compute assignments, because
   // the group accepts none. Versions of JoinGroup without `skipAssignment` tell the client that it is not the leader.
@@ -209,9 +223,4 @@ function findMember(
 
 function rebalancing(): KafkaError {
   return new KafkaError(Code.rebalanceInProgress, 'the member must join again')
-}
-
-/** Truncates an id to `CLIENT_CHARS_MAX`, without splitting a surrogate pair. */
-function shortened(id: string): string {
-  return id.slice(0, CLIENT_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')
 }

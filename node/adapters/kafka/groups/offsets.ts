@@ -1,6 +1,14 @@
 /** OffsetCommit, OffsetFetch and OffsetDelete. */
+
+import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { KafkaGroupView, MemberIdentity, PartitionOffset } from '../../../../wire/model/consumer-group.ts'
+import {
+  isClassic,
+  type KafkaGroupView,
+  type MemberIdentity,
+  type PartitionOffset,
+} from '../../../../wire/model/consumer-group.ts'
+import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { ByteReader, DecodeError } from '../../../record-batches/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
@@ -13,6 +21,8 @@ import { codeOf, currentGroup, groupErrors, groupNameOf, identityOf, permittedGr
 /** The first versions of OffsetFetch with an error code for the whole group, and with several groups in one request. */
 const GROUP_ERROR_FROM = 2
 const GROUPS_FROM = 8
+/** The first version of OffsetCommit for members with `group.protocol=consumer`. */
+const MEMBER_EPOCH_FROM = 9
 const NO_OFFSET = { offset: -1, metadata: '' }
 
 export const commitErrors: Translation = {
@@ -36,9 +46,22 @@ type Commit = MemberIdentity & { readonly generation: number; readonly offsets: 
 export const offsetCommit: Handler<'OffsetCommit'> = (request, context) => {
   const { retentionTimeMs } = request
   const retentionMs = retentionTimeMs > 0 ? Math.min(retentionTimeMs, limits.ttlMsMax) : undefined
-  return commit(request, context, commitErrors, (each) =>
-    send(context, { type: 'commitOffsets', ...each, retentionMs }),
-  )
+  return commit(request, context, commitErrors, async (each) => {
+    const hasEpoch = () => {
+      const member = context.view.consumerGroup(each.group)?.members.get(each.member)
+      return member !== undefined && !isClassic(member)
+    }
+    const knowsEpochs = context.version >= MEMBER_EPOCH_FROM
+    if (!knowsEpochs && hasEpoch()) throw new KafkaError(Code.unsupportedVersion, 'the request has no member epoch')
+    try {
+      await send(context, { type: 'commitOffsets', ...each, retentionMs })
+    } catch (error) {
+      if (!knowsEpochs || !(error instanceof MeshError) || error.code !== 'StaleGeneration') throw error
+      if (context.view.consumerGroup(each.group) === undefined)
+        throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
+      throw hasEpoch() ? new KafkaError(Code.staleMemberEpoch, error.message) : error
+    }
+  })
 }
 
 /**
@@ -81,12 +104,13 @@ export async function commit(
 }
 
 export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
-  const fetch = ({ groupId, topics }: Pick<Request<'OffsetFetch'>, 'groupId' | 'topics'>) =>
+  const fetch = ({ groupId, topics, memberId, memberEpoch }: Request<'OffsetFetch'>['groups'][number]) =>
     attempt(async () => {
       const name = groupNameOf(groupId)
       // The group is read after catching up with the leader. A replica that lags could return an old offset or none,
       // and the client would reread or skip records.
       const group = name === undefined ? undefined : await currentGroup(context, groupId)
+      if (group?.assignment !== undefined) checkFetcher(group, memberId, memberEpoch)
       const { view } = context
       const isUnstable = (stream: string, partition: number) =>
         request.requireStable && name !== undefined && view.isCommitting(name, stream, partition) === true
@@ -98,13 +122,25 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
       groups: await mapInSlices(requested, async (each) => ({ groupId: each.groupId, ...(await fetch(each)) })),
     }
   }
-  const fetched = await fetch(request)
+  const fetched = await fetch({ ...request, memberId: null, memberEpoch: -1 })
   if (context.version >= GROUP_ERROR_FROM || !('errorCode' in fetched)) return fetched
   const topics = request.topics?.map(({ name, partitionIndexes }) => ({
     name,
     partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, committedOffset: -1, ...fetched })),
   }))
   return { topics }
+}
+
+/** Throws KafkaError if an OffsetFetch names a member that the group does not have at this epoch. Tools name none. */
+function checkFetcher({ members }: KafkaGroupView, id: string | null, epoch: number): void {
+  if (!id && epoch < 0) return
+  const member = members.get(id ?? '')
+  if (member === undefined) throw new KafkaError(Code.unknownMemberId, 'the consumer group has no such member')
+  if (member.membership!.epoch === epoch) return
+  throw new KafkaError(
+    isClassic(member) ? Code.illegalGeneration : Code.staleMemberEpoch,
+    'the member has another epoch',
+  )
 }
 
 /** As in Kafka, the offsets of a topic cannot be deleted while a member subscribes to the topic. */
@@ -215,7 +251,8 @@ function subscriptionsOf({ members, protocolType }: KafkaGroupView): Set<string>
   if (members.size > 0 && protocolType !== 'consumer') {
     throw new KafkaError(Code.nonEmptyGroup, 'the members of the group are no consumers')
   }
-  const topics = new Set<string>()
+  const subscriptions = new Set([...members.values()].flatMap(({ membership }) => membership?.subscription ?? []))
+  const topics = new Set([...subscriptions].flatMap(({ streams }) => streams.map(decodeName)))
   try {
     for (const { metadata } of [...members.values()].flatMap(({ protocols }) => protocols)) {
       // Every version of a subscription begins with its version number and the list of topics.

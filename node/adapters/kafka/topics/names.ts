@@ -25,7 +25,7 @@ export function topicOf(stream: string): string | undefined {
   return streamNameOf(topic) === stream ? topic : undefined
 }
 
-export function topicIdOf({ host }: RequestContext, { id }: StreamMetadata): string {
+export function topicIdOf({ host }: RequestContext, { id }: Pick<StreamMetadata, 'id'>): string {
   return createHash('sha1').update(host.cluster.id).digest('hex').slice(0, 16) + id.toString(16).padStart(16, '0')
 }
 

@@ -21,10 +21,11 @@ import { ensure, present } from '../../checkpoint/format.ts'
 import { progressColumns } from '../../checkpoint/streams/groups.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import { addKafkaGroup } from '../rules/group-lifecycle.ts'
+import { GroupAssignment } from '../state/assignments.ts'
 import type { Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
 
-const groupByName = byName('consumer group', (name, state) => groupNamed(state, name))
+export const groupByName = byName('consumer group', (name, state) => groupNamed(state, name))
 
 /** The most characters of a member's metadata or assignment in one row. Before machine version 6, none has more. */
 const PART_CHARACTERS = 96 * 1024
@@ -51,14 +52,17 @@ export const kafkaGroupSections = {
       state: oneOf(consumerGroupStates, 'state of a consumer group'),
       timer,
       disruptedMs: real,
+      assignmentEpoch: since(6, optional(real, -1), undefined),
     },
     rows: ({ state }) => {
       const { byName, disruptedMs } = kafkaOf(state).consumerGroups
-      return map(byName.values(), (group) => ({ ...group, disruptedMs }))
+      return map(byName.values(), (group) => ({ ...group, disruptedMs, assignmentEpoch: group.assignment?.epoch }))
     },
-    restore({ name, creator, timer, disruptedMs, ...fields }, { state }) {
+    restore({ name, creator, timer, disruptedMs, assignmentEpoch, ...fields }, { state }) {
       ensure(!kafkaOf(state).consumerGroups.byName.has(name), 'a consumer group is there twice')
       const group = Object.assign(addKafkaGroup(state, name, creator), fields)
+      if (assignmentEpoch !== undefined)
+        group.assignment = Object.assign(new GroupAssignment(), { epoch: assignmentEpoch })
       state.timers.set(group.timer, timer)
       kafkaOf(state).consumerGroups.disruptedMs = disruptedMs
     },
@@ -72,6 +76,7 @@ export const kafkaGroupSections = {
       ...allOf(['number', 'sessionTimeoutMs', 'rebalanceTimeoutMs'], integer),
       heardMs: real,
       ...allOf(['isJoining', 'mustSync', 'isPending'], flag),
+      user: since(6, text, ''),
     },
     rows: ({ state }) =>
       flatMap(kafkaOf(state).consumerGroups.byName.values(), (group) =>
@@ -85,7 +90,7 @@ export const kafkaGroupSections = {
       const isKnown =
         consumerGroups.members.has(member.number) || group.members.has(member.id) || group.pending.has(member.id)
       ensure(!isKnown, 'a member of a consumer group is there twice')
-      consumerGroups.addMember(group, { ...member, protocols: [] }, isPending)
+      consumerGroups.addMember(group, { ...member, protocols: [], membership: undefined }, isPending)
     },
   }),
   memberProtocols: table({

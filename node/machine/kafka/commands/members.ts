@@ -1,18 +1,22 @@
 /** The state machine's side of Kafka's JoinGroup, SyncGroup and LeaveGroup requests. */
 import { limits } from '../../../../wire/limits.ts'
-import { type KafkaGroupCommand, type MemberProtocol, memberRejection } from '../../../../wire/model/consumer-group.ts'
-import { excess, invalid, isIn } from '../../commands/result.ts'
+import {
+  type ClassicJoin,
+  type MemberProtocol,
+  memberRejection,
+  unknownMemberRejection,
+} from '../../../../wire/model/consumer-group.ts'
+import { invalid, isIn } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 import { isInteger, isListOfMaps, isShortString, opaqueRejection, readIdentity } from '../rules/group-fields.ts'
-import { addKafkaGroup, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
+import { addKafkaGroup, excessOfCharacters, excessOfMembers, memberUserOf } from '../rules/group-lifecycle.ts'
 import { commonProtocols, electProtocol, finishChange, removeMembers, startRebalance } from '../rules/rebalance.ts'
 import { charactersOf, type KafkaGroup, type Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
-
-type Join = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
+import { joinMixedGroup, syncMixedGroup } from './mixed-groups.ts'
 
 export function joinGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
@@ -22,6 +26,8 @@ export function joinGroup(context: ApplyContext, session: Session, fields: Field
   if (known === undefined && !join.isNew) return memberRejection(known, join)
   const rejection = protocolRejection(state, known, join)
   if (rejection !== undefined) return rejection
+  const isMixed = known?.assignment !== undefined && known.members.size > 0
+  if (isMixed && !join.isPending) return joinMixedGroup(context, session, known, join)
   const isReserved = join.instance === undefined && known?.pending.has(join.member)
   return join.isNew || isReserved ? admit(context, session, known, join) : rejoin(context, known!, join)
 }
@@ -36,6 +42,7 @@ export function syncGroup(context: ApplyContext, session: Session, fields: Field
   const group = groupNamed(state, identity.group)
   const rejection = memberRejection(group, identity, fields.generation)
   if (group === undefined || rejection !== undefined) return rejection
+  if (group.assignment !== undefined) return syncMixedGroup(context, group, group.members.get(identity.member)!, fields)
   const { protocolType = group.protocolType, protocol = group.protocol } = fields
   if (protocolType !== group.protocolType || protocol !== group.protocol) {
     return { code: 'InconsistentProtocol', message: 'the consumer group uses another protocol' }
@@ -59,7 +66,7 @@ export function leaveGroup(context: ApplyContext, session: Session, fields: Fiel
   const group = groupNamed(state, identity.group)
   const id = identity.member || (group?.instances.get(instance ?? '')?.id ?? '')
   const pending = group?.pending.get(id)
-  const rejection = pending === undefined ? memberRejection(group, { member: id, instance }) : undefined
+  const rejection = pending === undefined ? unknownMemberRejection(group, { member: id, instance }) : undefined
   if (group === undefined || rejection !== undefined) return rejection
   removeMembers(state, group, [pending ?? group.members.get(id)!])
   finishChange(context, group)
@@ -74,7 +81,7 @@ function admit(
   context: ApplyContext,
   session: Session,
   known: KafkaGroup | undefined,
-  join: Join,
+  join: ClassicJoin,
 ): Rejection | undefined {
   const { state } = context
   const { consumerGroups } = kafkaOf(state)
@@ -82,18 +89,17 @@ function admit(
   if (join.isNew && (known?.members.has(id) || known?.pending.has(id))) return invalid('the id of the member is in use')
   const previous = instance === undefined ? known?.pending.get(id) : known?.instances.get(instance)
   const protocols = join.isPending ? [] : join.protocols
-  const added = Number(previous === undefined)
   const rejection =
-    (known === undefined ? excessOfGroups(state, session.user) : undefined) ??
-    excess(known?.size ?? 0, added, limits.membersPerConsumerGroupMax, 'members in the consumer group') ??
-    excess(consumerGroups.members.size, added, limits.consumerGroupMembersMax, 'members in all consumer groups') ??
+    excessOfMembers(state, session, known, previous) ??
     excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
   if (rejection !== undefined) return rejection
 
   const group = known ?? addKafkaGroup(state, join.group, session.user)
+  if (group.members.size === 0) consumerGroups.makeClassic(group)
   const member: Member = {
     ...{ number: context.generateId(), id, instance, client, host, protocols, sessionTimeoutMs, rebalanceTimeoutMs },
     ...{ assignment: previous?.assignment ?? '', heardMs: state.timeMs, isJoining: false, mustSync: false },
+    ...{ user: memberUserOf(state, session), membership: undefined },
   }
   const isLeader = previous?.id === group.leader
   if (previous !== undefined) consumerGroups.removeMember(group, previous)
@@ -110,7 +116,7 @@ function admit(
   return undefined
 }
 
-function rejoin(context: ApplyContext, group: KafkaGroup, join: Join): Rejection | undefined {
+function rejoin(context: ApplyContext, group: KafkaGroup, join: ClassicJoin): Rejection | undefined {
   const { state } = context
   const member = group.members.get(join.member)
   const rejection =
@@ -149,7 +155,7 @@ function assignAll(
   return undefined
 }
 
-function protocolRejection(state: State, group: KafkaGroup | undefined, join: Join): Rejection | undefined {
+function protocolRejection(state: State, group: KafkaGroup | undefined, join: ClassicJoin): Rejection | undefined {
   const names = join.protocols.map(({ name }) => name)
   const fits =
     group === undefined || group.members.size === 0
@@ -163,7 +169,7 @@ function isSame(a: readonly MemberProtocol[], b: readonly MemberProtocol[]): boo
   return a.length === b.length && a.every(({ name, metadata }, i) => name === b[i]!.name && metadata === b[i]!.metadata)
 }
 
-function readJoin(state: State, session: Session, fields: Fields): Join | Rejection {
+function readJoin(state: State, session: Session, fields: Fields): ClassicJoin | Rejection {
   const identity = readIdentity(state, session, fields)
   if ('code' in identity) return identity
   const { client, host, protocolType, sessionTimeoutMs, rebalanceTimeoutMs } = fields

@@ -9,6 +9,7 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { type Session, type State, timerFor } from '../../state/state.ts'
+import { subscriptionCharacters } from '../state/assignments.ts'
 import { charactersOf, KafkaGroup, type Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { readGroupName } from './group-fields.ts'
@@ -61,6 +62,28 @@ export function excessOfGroups(state: State, user: string, more = 1): Rejection 
   )
 }
 
+/** Returns the user toward whose quota a new member counts. Checkpoints before machine version 6 do not store it. */
+export function memberUserOf({ rules }: State, { user }: Session): string {
+  return rules.countsUsage ? user : ''
+}
+
+/** Returns a rejection if a new member, which may replace `previous` or create its group, exceeds a limit or a quota. */
+export function excessOfMembers(
+  state: State,
+  { user }: Session,
+  group: KafkaGroup | undefined,
+  previous: Member | undefined,
+): Rejection | undefined {
+  const { members } = kafkaOf(state).consumerGroups
+  const added = Number(previous === undefined)
+  return (
+    (group === undefined ? excessOfGroups(state, user) : undefined) ??
+    excess(group?.size ?? 0, added, limits.membersPerConsumerGroupMax, 'members in the consumer group') ??
+    excess(members.size, added, limits.consumerGroupMembersMax, 'members in all consumer groups') ??
+    (previous?.user === user ? undefined : quotaRejection(state, user, 'groupMembers'))
+  )
+}
+
 /**
  * Returns a rejection if `more` characters of member metadata, assignments and offset metadata would exceed the limit
  * for one Kafka group, or if `moreInAll`, which includes other groups of the same change, would exceed the cluster's.
@@ -85,6 +108,10 @@ function charactersIn(state: State, group: KafkaGroup): number {
   let characters = 0
   state.walked += group.size
   for (const { protocols, assignment } of group.everyone()) characters += charactersOf(protocols) + assignment.length
+  for (const subscription of new Set(group.everyone().flatMap(({ membership }) => membership?.subscription ?? []))) {
+    state.walked += subscription.streams.length
+    characters += subscriptionCharacters(subscription)
+  }
   for (const partitions of group.offsets.values()) {
     state.walked += partitions.size
     for (const { metadata } of partitions.values()) characters += metadata.length
@@ -95,11 +122,13 @@ function charactersIn(state: State, group: KafkaGroup): number {
 /**
  * Returns the machine time at which a member without heartbeats is removed. When a node fails, the members that it
  * served need time to find another node, so the session timeouts restart. A member gains at most one extra timeout.
- * Otherwise a node that restarts again and again would keep a dead member in its group forever.
+ * Otherwise a node that restarts again and again would keep a dead member in its group forever. A member that
+ * misses its own rebalance timeout is removed earlier.
  */
-export function expiryOf(state: State, { heardMs, sessionTimeoutMs }: Member): number {
+export function expiryOf(state: State, { heardMs, sessionTimeoutMs, membership }: Member): number {
   const { consumerGroups } = kafkaOf(state)
-  return Math.max(heardMs, Math.min(consumerGroups.disruptedMs, heardMs + sessionTimeoutMs)) + sessionTimeoutMs
+  const startMs = Math.max(heardMs, Math.min(consumerGroups.disruptedMs, heardMs + sessionTimeoutMs))
+  return Math.min(startMs + sessionTimeoutMs, membership?.deadlineMs ?? Number.POSITIVE_INFINITY)
 }
 
 /** Returns the machine time at which the group is deleted, or Infinity while the group has members. */

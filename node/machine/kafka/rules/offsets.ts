@@ -4,7 +4,15 @@
  */
 
 import { limits } from '../../../../wire/limits.ts'
-import { memberRejection, type PartitionOffset, staleGeneration } from '../../../../wire/model/consumer-group.ts'
+import {
+  type MemberIdentity,
+  memberRejection,
+  type PartitionOffset,
+  staleEpoch,
+  staleGeneration,
+  unknownMemberRejection,
+} from '../../../../wire/model/consumer-group.ts'
+import { partitionIdOf } from '../../../../wire/model/group-assignment.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { limitRejection } from '../../base/cluster-limits.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
@@ -72,13 +80,35 @@ export function checkCommit(state: State, session: Session, fields: Fields, isTr
   if (group === undefined && generation >= 0) return staleGeneration(group)
   const isAnonymous = identity.member === '' && identity.instance === undefined
   const needsNoMember = generation < 0 && ((group?.state ?? 'empty') === 'empty' || (isTransaction && isAnonymous))
-  const rejection = needsNoMember ? undefined : memberRejection(group, identity, generation)
+  const rejection = needsNoMember ? undefined : committerRejection(group, identity, generation, offsets)
   if (rejection !== undefined) return rejection
   if (group?.state === 'syncing' && !isTransaction) {
     return { code: 'Rebalancing', message: 'the consumer group waits for its assignments' }
   }
   const commit = { group: identity.group, offsets }
   return excessOfCommits(state, session.user, [commit]) ?? commit
+}
+
+/**
+ * Fences a commit. In a group of the type `consumer`, a member's epoch changes while it consumes. So an earlier epoch is
+ * accepted for the partitions that the member has owned ever since that epoch.
+ */
+function committerRejection(
+  group: KafkaGroup | undefined,
+  identity: MemberIdentity,
+  epoch: number,
+  offsets: readonly CommittedOffset[],
+): Rejection | undefined {
+  if (group?.assignment === undefined) return memberRejection(group, identity, epoch)
+  const rejection = unknownMemberRejection(group, identity)
+  if (rejection !== undefined) return rejection
+  const membership = group.members.get(identity.member)!.membership!
+  const wasOwned = ({ streamId, partition }: CommittedOffset) => {
+    const id = partitionIdOf(streamId, partition)
+    return (membership.assigned.get(id) ?? membership.revoking.get(id) ?? Number.POSITIVE_INFINITY) <= epoch
+  }
+  const isValid = epoch === membership.epoch || (epoch < membership.epoch && offsets.every(wasOwned))
+  return isValid && !membership.isAway ? undefined : staleEpoch(membership)
 }
 
 /**

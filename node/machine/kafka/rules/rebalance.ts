@@ -3,16 +3,15 @@
  * loss of a node causes no rebalance. Machine time stands still while the cluster has no leader, so no member expires
  * during an election.
  */
-import { REJOIN_WAIT_MS_MIN } from '../../base/constants.ts'
+import { isClassic } from '../../../../wire/model/consumer-group.ts'
+import { PARTITIONS_PER_WORK, REJOIN_WAIT_MS_MIN } from '../../base/constants.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
-import type { KafkaGroup, Member } from '../state/groups.ts'
+import { GENERATION_MAX, type KafkaGroup, type Member } from '../state/groups.ts'
 import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { endOf, expiryOf, removeKafkaGroup, resetTimer } from './group-lifecycle.ts'
-
-/** Kafka's protocol carries generations as signed 32-bit numbers. */
-const GENERATION_MAX = 2 ** 31 - 1
+import { raiseGroupEpoch, updateGroupState } from './reconciliation.ts'
 
 /** Starts the join phase, in which all members must send JoinGroup again. Does nothing if that phase is under way. */
 export function startRebalance(state: State, group: KafkaGroup): void {
@@ -29,7 +28,10 @@ export function startRebalance(state: State, group: KafkaGroup): void {
 export function removeMembers(state: State, group: KafkaGroup, members: readonly Member[]): void {
   const before = group.members.size
   for (const member of members) kafkaOf(state).consumerGroups.removeMember(group, member)
-  if (group.members.size < before) startRebalance(state, group)
+  if (group.members.size === before) return
+  state.walked += Math.ceil(group.partitions / PARTITIONS_PER_WORK)
+  if (group.assignment === undefined) startRebalance(state, group)
+  else raiseGroupEpoch(state, group)
 }
 
 /**
@@ -37,16 +39,34 @@ export function removeMembers(state: State, group: KafkaGroup, members: readonly
  * group's timer, and wakes the requests that wait for the group.
  */
 export function finishChange({ state, effects }: ApplyContext, group: KafkaGroup): void {
+  if (group.assignment !== undefined) {
+    updateGroupState(state, group)
+    kafkaOf(state).consumerGroups.countPartitions(group)
+    downgradeIfClassic(state, group)
+  }
   const hasAll = group.pending.size === 0 && [...group.members.values()].every(({ isJoining }) => isJoining)
   if (group.state === 'joining' && hasAll) startGeneration(state, group)
   resetTimer(state, group)
   effects.push({ type: 'consumerGroupChanged', group: group.name })
 }
 
-/** Returns those of the protocol names that every member supports. */
+/**
+ * Converts a group of the type `consumer` that has only classic members left. It waits until they have the same epoch,
+ * which becomes the generation, so that all of them can still commit their offsets before they join again.
+ */
+function downgradeIfClassic(state: State, group: KafkaGroup): void {
+  const members = [...group.members.values()]
+  const epoch = members[0]?.membership?.epoch
+  if (epoch === undefined || !members.every((each) => isClassic(each) && each.membership!.epoch === epoch)) return
+  kafkaOf(state).consumerGroups.makeClassic(group)
+  group.generation = epoch
+  startRebalance(state, group)
+}
+
+/** Returns those of the protocol names that every classic member supports. */
 export function commonProtocols(state: State, group: KafkaGroup, names: readonly string[]): string[] {
   state.walked += group.members.size * names.length
-  const members = [...group.members.values()]
+  const members = [...group.members.values()].filter(isClassic)
   return names.filter((name) => members.every(({ protocols }) => protocols.some((each) => each.name === name)))
 }
 

@@ -12,8 +12,15 @@ import { Tally } from '../../base/tally.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
+import { type GroupAssignment, Membership, type Subscription, subscriptionCharacters } from './assignments.ts'
+
+/** Kafka's protocol carries generations and epochs as signed 32-bit numbers. */
+export const GENERATION_MAX = 2 ** 31 - 1
 
 export interface Member extends MemberView {
+  /** The user toward whose quota the member counts. Empty if there is none. */
+  readonly user: string
+  membership: Membership | undefined
   protocols: readonly MemberProtocol[]
   assignment: string
   sessionTimeoutMs: number
@@ -21,7 +28,6 @@ export interface Member extends MemberView {
   /** The machine time of the member's last command, or of the last report of its heartbeat. */
   heardMs: number
   isJoining: boolean
-  /** Whether the member belongs to this generation, but has not sent SyncGroup yet. */
   mustSync: boolean
 }
 
@@ -36,6 +42,9 @@ export class KafkaGroup implements KafkaGroupView {
   protocolType = ''
   protocol = ''
   leader = ''
+  assignment: GroupAssignment | undefined = undefined
+  /** The group's part of `KafkaGroups.partitions`. */
+  partitions = 0
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()
   /** The member ids that were handed out with MEMBER_ID_REQUIRED, and whose clients have not joined with them yet. */
@@ -74,10 +83,14 @@ export class KafkaGroups {
    * Nodes use these numbers to tell the state machine which members have sent them a heartbeat.
    */
   readonly members = new Map<number, Member>()
+  readonly membersByUser = new Tally()
+  /** The partitions that groups of the type `consumer` keep track of, in all and by the creators of the groups. */
+  partitions = 0
+  readonly partitionsByUser = new Tally()
   offsets = 0
   /** The number of committed offsets by the creators of their groups, for the quota `committedOffsets`. */
   readonly offsetsByUser = new Tally()
-  /** The total length of protocols, assignments and offset metadata, for `limits.consumerGroupCharactersMax`. */
+  /** The total length of protocols, subscriptions, assignments and offset metadata, which has a limit. */
   characters = 0
   /**
    * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there
@@ -95,6 +108,7 @@ export class KafkaGroups {
     else group.members.set(member.id, member)
     if (member.instance !== undefined) group.instances.set(member.instance, member)
     this.members.set(member.number, member)
+    this.membersByUser.add(member.user, 1)
     this.characters += charactersOf(member.protocols) + member.assignment.length
   }
 
@@ -104,7 +118,53 @@ export class KafkaGroups {
     if (member.instance !== undefined) group.instances.delete(member.instance)
     if (group.leader === member.id) group.leader = ''
     this.members.delete(member.number)
+    this.membersByUser.add(member.user, -1)
     this.characters -= charactersOf(member.protocols) + member.assignment.length
+    if (member.membership === undefined) return
+    const { assigned, revoking, subscription } = member.membership
+    for (const id of [...assigned.keys(), ...revoking.keys()]) group.assignment!.owned.delete(id)
+    this.#unsubscribe(subscription)
+  }
+
+  /** Adds a member to a group of the type `consumer`. It takes over the subscription and partitions of `previous`. */
+  replaceMember(group: KafkaGroup, previous: Member | undefined, member: Member): void {
+    member.membership = previous?.membership ?? new Membership()
+    member.membership.isAway = false
+    if (member.membership.revoking.size === 0) member.membership.deadlineMs = Number.POSITIVE_INFINITY
+    if (previous !== undefined) {
+      previous.membership = undefined
+      this.removeMember(group, previous)
+    }
+    this.addMember(group, member, false)
+  }
+
+  subscribe(membership: Membership, subscription: Subscription): void {
+    if (subscription.members++ === 0) this.characters += subscriptionCharacters(subscription)
+    this.#unsubscribe(membership.subscription)
+    membership.subscription = subscription
+  }
+
+  #unsubscribe(subscription: Subscription): void {
+    if (--subscription.members === 0) this.characters -= subscriptionCharacters(subscription)
+  }
+
+  /** Drops the state that only a group of the type `consumer` has. */
+  makeClassic(group: KafkaGroup): void {
+    if (group.assignment === undefined) return
+    for (const member of group.members.values()) {
+      this.#unsubscribe(member.membership!.subscription)
+      member.membership = undefined
+    }
+    group.assignment = undefined
+    this.countPartitions(group)
+  }
+
+  /** Updates the totals after a change of the group's assignment. Members may own partitions of former subscriptions. */
+  countPartitions(group: KafkaGroup): void {
+    const change = Math.max(group.assignment?.partitions ?? 0, group.assignment?.owned.size ?? 0) - group.partitions
+    group.partitions += change
+    this.partitions += change
+    this.partitionsByUser.add(group.creator, change)
   }
 
   setProtocols(member: Member, protocols: readonly MemberProtocol[]): void {

@@ -56,6 +56,13 @@ const config = (resourceName: string) => ({
   resources: [{ resourceType: 2, resourceName, configs: [{ name: 'retention.ms', value: `${HOUR_MS}` }] }],
 })
 const member = ({ group }: Names) => ({ groupId: group, memberId: 'nobody' })
+const joinAsConsumer = (kafka: WireClient, names: Names) =>
+  kafka.call('ConsumerGroupHeartbeat', {
+    ...member(names),
+    rebalanceTimeoutMs: HOUR_MS,
+    subscribedTopicNames: [names.object],
+    topicPartitions: [],
+  })
 
 export const kafkaCalls: Calls = {
   FindCoordinator: [[], request((kafka, { group }) => kafka.call('FindCoordinator', { coordinatorKeys: [group] }))],
@@ -147,6 +154,11 @@ export const kafkaCalls: Calls = {
   Heartbeat: [[], request((kafka, names) => kafka.call('Heartbeat', member(names)), Code.unknownMemberId)],
   LeaveGroup: [[], request((kafka, names) => kafka.call('LeaveGroup', member(names), 2), Code.unknownMemberId)],
   DescribeGroups: [[topic, group], request((kafka, { group }) => kafka.call('DescribeGroups', { groups: [group] }))],
+  ConsumerGroupHeartbeat: [[topic], request(joinAsConsumer)],
+  ConsumerGroupDescribe: [
+    [topic, ({ kafka }, names) => joinAsConsumer(kafka, names)],
+    request((kafka, { group }) => kafka.call('ConsumerGroupDescribe', { groupIds: [group] })),
+  ],
   ListGroups: [[topic, group], async ({ kafka }, { group }) => listed(await kafka.call('ListGroups', {}), group)],
   OffsetCommit: [[topic, group], request((kafka, names) => kafka.call('OffsetCommit', offsetsOf(names, 2)))],
   OffsetFetch: [

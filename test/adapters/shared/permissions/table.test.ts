@@ -73,7 +73,7 @@ describe('the table', () => {
         Object.keys(input).length > 0 ? name : [],
       )
     const all = {
-      Kafka: Object.keys(handlers).filter((name) => name !== 'ConsumerGroupHeartbeat'),
+      Kafka: Object.keys(handlers),
       SQS: supported('sqs'),
       SNS: supported('sns'),
       Redis: [...commands].flatMap(([name, { keys, flags }]) => (keys || flags?.includes('movablekeys') ? name : [])),

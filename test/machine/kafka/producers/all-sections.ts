@@ -1,10 +1,11 @@
-/** Adds to the state of a random log what fills all sections of a checkpoint that producers need. */
+/** Adds to the state of a random log what fills all sections of a checkpoint that producers and KIP-848 need. */
 import { Section } from '../../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { type Restart, restart } from '../../random/restarts.ts'
 import { bytesOf } from '../../support/checkpoints.ts'
 import { encodeFrameFor, entryOf, type TestFrame } from '../../support/frames.ts'
+import { heartbeatOf, subscribing } from '../groups/consumers.ts'
 import { BOOT, opening } from './client.ts'
 
 export const PRODUCER_SECTIONS = [
@@ -12,6 +13,7 @@ export const PRODUCER_SECTIONS = [
   ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
   ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
   ...[Section.transactionOffsets, Section.transactionRanges, Section.endpoints],
+  ...[Section.subscribedStreams, Section.memberships, Section.subscriptionNames, Section.memberPartitions],
 ]
 
 /** The checkpoint must be of version 5 or later. */
@@ -33,6 +35,7 @@ export function withProducers({ chunks }: Restart): Restart {
     { type: 'declareStream', stream: 'copied', retention: {}, bind: [stream] },
     { type: 'addToTransaction', ...named, partitions: [stream, 'copied'].map((each) => [each, 0]), group },
     { type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets },
+    heartbeatOf('member', 0, { group: 'assigned', subscription: subscribing(stream) }),
   ]
   const producer = { id: named.producer, epoch: 0, sequence: 0, isTransactional: true }
   const batch = { partition: 0, timestampMs: 5, producer }

@@ -1,4 +1,4 @@
-/** Mixes the frames of random producers into a random log of all other features. */
+/** Mixes the frames of random producers and consumers into a random log of all other features. */
 
 import { expect } from 'vitest'
 import {
@@ -17,6 +17,7 @@ import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
+import { Consumers } from '../groups/consumers.ts'
 import { labelOf, OPENING, opening, ProducerClient } from './client.ts'
 
 /**
@@ -38,15 +39,26 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
     expectEqual(machine.inspect(brokenInvariants), [])
   }
   const [first, ...others] = entriesOf(log, 1)
-  const [session, other] = [0, 1].map((i) => generateId(1, frameCount(viewOf(first!)) + i)) as [number, number]
+  const [session, consuming, other] = [0, 1, 2].map((i) => generateId(1, frameCount(viewOf(first!)) + i)) as [
+    number,
+    number,
+    number,
+  ]
   // The log begins with a queue that is bound to all topics. While it is, no stream accepts a stored batch.
   const command = { type: 'unbind', queue: 'b.c', pattern: '#' } as const
   const unbinding = { kind: 'control', session: other, epoch: other, sequence: 1, seen: 0, command } as const
-  apply(first!, random.chance(0.5) ? [OPENING, opening(20), unbinding] : [OPENING])
+  apply(first!, random.chance(0.5) ? [OPENING, opening(21), opening(20), unbinding] : [OPENING, opening(21)])
   const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y', 'own'], true)
+  const consumers = new Consumers(randomOf(log), () => machine, ['s', 'b.s', 'x.y', 'own'])
+  let sequence = 0
   for (const entry of others) {
     const frames = random.chance(0.7) ? client.draw() : []
-    apply(entry, frames)
+    const { command, onOutcome } = consumers.draw()
+    const stamp = { session: consuming, epoch: consuming, seen: sequence, sequence: ++sequence }
+    apply(entry, [...frames, { kind: 'control', ...stamp, command }])
+    for (const effect of effects.at(-1)!) {
+      if (effect.type === 'outcome' && effect.to.session === consuming) onOutcome(effect.outcome.code)
+    }
     for (const frame of frames) {
       const { code = 'ok' } = client.learn(frame, effects.at(-1)!)
       missing.delete(`${labelOf(frame)} ${code}`)

@@ -1,0 +1,47 @@
+/** Converts the partitions of a member of a group of the type `consumer` to the forms of Kafka's two group protocols. */
+import {
+  type GroupAssignmentView,
+  type PartitionId,
+  splitPartitionId,
+} from '../../../../wire/model/group-assignment.ts'
+import { decodeName } from '../../../../wire/model/name-escape.ts'
+import { ByteWriter } from '../../../record-batches/bytes.ts'
+import { StructureWriter } from '../codec/structures.ts'
+import type { Field } from '../codec/types.ts'
+
+/** Version 0 of a classic consumer's assignment, which all clients can read. */
+const CLASSIC_ASSIGNMENT: readonly Field[] = [
+  { name: 'version', type: 'int16' },
+  {
+    name: 'topics',
+    isArray: true,
+    type: [
+      { name: 'topic', type: 'string' },
+      { name: 'partitions', isArray: true, type: 'int32' },
+    ],
+  },
+  { name: 'userData', type: 'bytes' },
+]
+
+/** Returns the sorted partition numbers by the ids of their streams. */
+export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, number[]> {
+  const byStream = new Map<number, number[]>()
+  for (const id of ids) {
+    const { streamId, partition } = splitPartitionId(id)
+    if (!byStream.has(streamId)) byStream.set(streamId, [])
+    byStream.get(streamId)!.push(partition)
+  }
+  for (const partitions of byStream.values()) partitions.sort((a, b) => a - b)
+  return byStream
+}
+
+/** Encodes the assignment for a SyncGroup response. */
+export function classicAssignmentOf({ streams }: GroupAssignmentView, ids: Iterable<PartitionId>): Buffer {
+  const byStream = partitionsByStream(ids)
+  const topics = [...streams].flatMap(([name, { id }]) =>
+    byStream.has(id) ? { topic: decodeName(name), partitions: byStream.get(id) } : [],
+  )
+  const out = new ByteWriter()
+  new StructureWriter(out, { version: 0, isFlexible: false }).write(CLASSIC_ASSIGNMENT, { topics })
+  return out.written
+}

@@ -1,0 +1,235 @@
+/**
+ * ConsumerGroupHeartbeat (KIP-848, ADR 51). A heartbeat is answered from the replica, and needs a log entry only if it
+ * changes the group.
+ */
+import { randomUUID } from 'node:crypto'
+import { MeshError } from '../../../../wire/errors.ts'
+import { limits } from '../../../../wire/limits.ts'
+import {
+  HEARTBEAT_REPORT_MS,
+  heartbeatRejection,
+  type KafkaGroupView,
+  type MemberIdentity,
+} from '../../../../wire/model/consumer-group.ts'
+import {
+  ASSIGNORS,
+  CONSUMER_PROTOCOL_VERSION,
+  freePartitions,
+  isReconciled,
+  isSameList,
+  type MembershipView,
+  type PartitionId,
+  partitionIdOf,
+  sortedSet,
+} from '../../../../wire/model/group-assignment.ts'
+import type { Request, Response } from '../codec/types.ts'
+import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
+import { refusal } from '../reporting.ts'
+import type { Handler, RequestContext } from '../request-context.ts'
+import { streamNameOf, topicIdOf } from '../topics/names.ts'
+import { partitionsByStream } from './assignments.ts'
+import { currentGroup, groupErrors, permittedGroup, send, shortened } from './commands.ts'
+import { outdatedSubscription, type ResolvedSubscription, resolveSubscription } from './subscriptions.ts'
+
+type Heartbeat = Request<'ConsumerGroupHeartbeat'>
+type Answer = Response<'ConsumerGroupHeartbeat'>
+
+/** The member epochs with a special meaning in a request. */
+const [JOIN, LEAVE, LEAVE_TEMPORARILY] = [0, -1, -2]
+/** From this version on, the client generates its member id. */
+const OWN_ID_FROM = 1
+/** Kafka's default of group.consumer.session.timeout.ms. The interval is then Kafka's default of 5 seconds. */
+const SESSION_MS = 45_000
+const INTERVAL_MS_MAX = 5_000
+const HEARTBEATS_PER_SESSION = 6
+/** The heartbeat interval of a member that is revoking partitions or waiting for some. */
+const RECONCILING_INTERVAL_MS = 500
+/** A client has one member for each connection. The others are for proxies. */
+const MEMBERS_PER_CONNECTION_MAX = 16
+
+const heartbeatErrors: Translation = {
+  ...groupErrors,
+  StaleGeneration: Code.fencedMemberEpoch,
+  Precondition: Code.unreleasedInstanceId,
+  InconsistentProtocol: Code.groupIdNotFound,
+  Rebalancing: Code.coordinatorLoadInProgress,
+  PayloadTooLarge: Code.invalidRequest,
+  Unsupported: Code.unsupportedVersion,
+}
+
+/**
+ * What a connection last told a member. Requests and responses leave out partitions that have not changed, and only
+ * within one connection is their order certain.
+ */
+interface LastAnswer {
+  readonly epoch: number
+  readonly assigned: readonly PartitionId[]
+  /** The partitions of the client's last report, and those that it was sent since. Undefined without a report. */
+  readonly mayConsume: ReadonlySet<PartitionId> | undefined
+}
+
+/** By the connection's session, and by group and member id. */
+const lastAnswers = new WeakMap<object, Map<string, LastAnswer>>()
+
+export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (request, context) => ({
+  memberId: null,
+  ...(await attempt(() => serve(request, context), heartbeatErrors)),
+})
+
+async function serve(request: Heartbeat, context: RequestContext): Promise<Answer> {
+  const name = permittedGroup(context, request.groupId, 'read', Code.invalidRequest)
+  checkRequest(request, context)
+  const { memberEpoch: epoch } = request
+  const identity = { group: name, member: request.memberId || randomUUID(), instance: request.instanceId ?? undefined }
+  if (epoch === JOIN) await context.raw.require(CONSUMER_PROTOCOL_VERSION, 'group.protocol=consumer')
+  // A node that is cut off from the others must not confirm an assignment, so every heartbeat waits for a ReadIndex.
+  await currentGroup(context, request.groupId)
+  const answers = lastAnswers.get(context.raw) ?? new Map<string, LastAnswer>()
+  lastAnswers.set(context.raw, answers)
+  const key = `${name} ${identity.member}`
+  if (epoch < JOIN) return await leave(request, context, identity, answers.get(key))
+
+  const last = answers.get(key)?.epoch === epoch ? answers.get(key) : undefined
+  const mayConsume = await reconcile(request, context, identity, last)
+  const { group, member, membership } = findMember(context, identity, JOIN)
+  context.host.coordinator.hear(member.number)
+  const assigned = [...membership.assigned.keys()]
+  const revoking = [...membership.revoking.keys()].filter((id) => mayConsume?.has(id))
+  answers.delete(key)
+  if (answers.size === MEMBERS_PER_CONNECTION_MAX) answers.delete(answers.keys().next().value!)
+  answers.set(key, { epoch: membership.epoch, assigned, mayConsume: mayConsume && new Set([...assigned, ...revoking]) })
+  // After an error or a timeout, a client repeats all fields, and gets its assignment again.
+  const isKnown = last !== undefined && request.rebalanceTimeoutMs < 0 && isSameList(last.assigned, assigned)
+  const topicPartitions = Array.from(partitionsByStream(isKnown ? [] : assigned), ([id, partitions]) => {
+    return { topicId: topicIdOf(context, { id }), partitions }
+  })
+  const intervalMs = isReconciled(membership, group.generation) ? INTERVAL_MS_MAX : RECONCILING_INTERVAL_MS
+  return {
+    memberId: member.id,
+    memberEpoch: membership.epoch,
+    heartbeatIntervalMs: Math.min(intervalMs, Math.floor(sessionMsOf(context) / HEARTBEATS_PER_SESSION)),
+    assignment: isKnown ? null : { topicPartitions },
+  }
+}
+
+/** Sends the heartbeat to the cluster if it changes anything. Resolves with the partitions that the client may consume. */
+async function reconcile(
+  request: Heartbeat,
+  context: RequestContext,
+  identity: MemberIdentity,
+  last: LastAnswer | undefined,
+): Promise<ReadonlySet<PartitionId> | undefined> {
+  const { memberEpoch: epoch, rebalanceTimeoutMs: timeoutMs } = request
+  const command = {
+    ...({ type: 'reconcileGroupMember', ...identity, epoch, client: shortened(context.clientId) } as const),
+    host: context.address,
+    // Nodes report their members' heartbeats to the state machine at intervals, so the timeout allows for that delay.
+    sessionTimeoutMs: sessionMsOf(context) + HEARTBEAT_REPORT_MS,
+    rebalanceTimeoutMs: timeoutMs < 0 ? undefined : Math.min(Math.max(1, timeoutMs), limits.delayMsMax),
+    rack: request.rackId ?? undefined,
+    assignor: ASSIGNORS.find((each) => each === request.serverAssignor),
+    subscription: await changedSubscription(request, context, identity),
+  }
+  if (epoch === JOIN) {
+    await send(context, command)
+    return new Set()
+  }
+  const { group, member, membership } = findMember(context, identity, epoch)
+  const mayConsume = request.topicPartitions === null ? last?.mayConsume : reportedBy(request, context, membership)
+  const hasRevoked =
+    epoch === membership.epoch && [...membership.revoking.keys()].every((id) => mayConsume?.has(id) === false)
+  const isChanged =
+    command.subscription !== undefined ||
+    (command.rebalanceTimeoutMs ?? member.rebalanceTimeoutMs) !== member.rebalanceTimeoutMs ||
+    (command.rack ?? membership.rack) !== membership.rack ||
+    (command.assignor ?? membership.assignor) !== membership.assignor
+  if (isChanged || canAdvance(group, membership, hasRevoked)) await send(context, { ...command, hasRevoked })
+  return mayConsume
+}
+
+function canAdvance(group: KafkaGroupView, membership: MembershipView, hasRevoked: boolean): boolean {
+  if (membership.revoking.size > 0) return hasRevoked || group.state === 'assigning'
+  return membership.epoch !== group.generation || freePartitions(group.assignment!, membership).length > 0
+}
+
+/** Resolves with undefined if the group has the member's subscription, and the streams that it selects. */
+async function changedSubscription(
+  { memberEpoch, subscribedTopicNames: names, subscribedTopicRegex }: Heartbeat,
+  context: RequestContext,
+  identity: MemberIdentity,
+): Promise<ResolvedSubscription | undefined> {
+  const found = memberEpoch === JOIN ? undefined : findMember(context, identity, memberEpoch)
+  const known = found?.membership.subscription
+  const topics = names === null ? (known?.topics ?? []) : sortedSet(names)
+  const regex = subscribedTopicRegex ?? known?.regex ?? ''
+  return known?.regex === regex && isSameList(known.topics, topics)
+    ? await outdatedSubscription(context, found!.group.assignment!, known)
+    : await resolveSubscription(context, { topics, regex })
+}
+
+/**
+ * Returns those of the member's partitions that the request lists. Throws KafkaError if the client has missed an epoch
+ * and also lists other partitions.
+ */
+function reportedBy(request: Heartbeat, context: RequestContext, membership: MembershipView): Set<PartitionId> {
+  const owned = new Set([...membership.assigned.keys(), ...membership.revoking.keys()])
+  const streamIds = new Map(Array.from(partitionsByStream(owned).keys(), (id) => [topicIdOf(context, { id }), id]))
+  const listed = request.topicPartitions!.flatMap(({ topicId, partitions }) =>
+    partitions.map((partition) => partitionIdOf(streamIds.get(topicId) ?? 0, partition)),
+  )
+  const reported = listed.filter((id) => owned.has(id))
+  if (request.memberEpoch === membership.epoch || reported.length === listed.length) return new Set(reported)
+  throw new KafkaError(Code.fencedMemberEpoch, 'the member has an earlier epoch, and partitions that it no longer owns')
+}
+
+async function leave(
+  { memberId, memberEpoch }: Heartbeat,
+  context: RequestContext,
+  identity: MemberIdentity,
+  last: LastAnswer | undefined,
+): Promise<Answer> {
+  const { membership } = findMember(context, identity)
+  const [{ epoch }, isTemporary] = [last ?? membership, memberEpoch === LEAVE_TEMPORARILY]
+  await send(context, { type: 'releaseGroupMember', ...identity, epoch, isTemporary })
+  return { memberId, memberEpoch }
+}
+
+/** Throws MeshError unless the replica has this member. The result is valid only until the next `await`. */
+function findMember({ view }: RequestContext, identity: MemberIdentity, epoch?: number) {
+  const group = view.consumerGroup(identity.group)
+  const rejection = heartbeatRejection(group, identity, epoch)
+  if (rejection !== undefined) throw new MeshError(rejection.code, rejection.message)
+  const member = group!.members.get(identity.member)!
+  return { group: group!, member, membership: member.membership! }
+}
+
+function sessionMsOf({ host }: RequestContext): number {
+  return host.options.consumerSessionTimeoutMs ?? SESSION_MS
+}
+
+/** Throws KafkaError if the request is invalid whatever the state of the group, or names a forbidden topic. */
+function checkRequest(request: Heartbeat, context: RequestContext): void {
+  const problem = problemOf(request, context.version)
+  if (problem !== undefined) throw new KafkaError(Code.invalidRequest, problem)
+  if (request.serverAssignor !== null && !ASSIGNORS.some((each) => each === request.serverAssignor)) {
+    throw new KafkaError(Code.unsupportedAssignor, `group.remote.assignor must be ${ASSIGNORS.join(' or ')}`)
+  }
+  for (const topic of request.memberEpoch < JOIN ? [] : (request.subscribedTopicNames ?? [])) {
+    const stream = streamNameOf(topic)
+    if (stream === undefined || context.may('read stream', stream)) continue
+    throw refusal(context, Code.topicAuthorizationFailed, 'read', stream)
+  }
+}
+
+function problemOf(request: Heartbeat, version: number): string | undefined {
+  const { memberEpoch: epoch, instanceId } = request
+  if (request.memberId === '' && (version >= OWN_ID_FROM || epoch !== JOIN)) return 'the member id is empty'
+  if (instanceId === '' || request.rackId === '') return 'the instance id or the rack id is empty'
+  if (epoch < LEAVE_TEMPORARILY) return 'the member epoch is below -2'
+  if (epoch < LEAVE && instanceId === null) return 'only a static member can leave temporarily'
+  if (epoch !== JOIN) return undefined
+  if (request.rebalanceTimeoutMs < 0) return 'a member that joins must have a rebalance timeout'
+  if (request.topicPartitions?.length !== 0) return 'a member that joins must send an empty list of partitions'
+  const isSubscribed = request.subscribedTopicNames !== null || request.subscribedTopicRegex !== null
+  return isSubscribed ? undefined : 'a member that joins must name topics or a regular expression'
+}

@@ -1,0 +1,91 @@
+/**
+ * Finds out whether a member's subscription selects other streams than its group has recorded. Regular expressions are
+ * evaluated here, in time slices, so they cost the state machine nothing.
+ */
+import {
+  type GroupAssignmentView,
+  hasChangedStreams,
+  isSameList,
+  type SubscriptionView,
+  subscribedStreams,
+} from '../../../../wire/model/group-assignment.ts'
+import { Regex } from '../../../../wire/model/policies/regex.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
+import { Code, KafkaError } from '../errors.ts'
+import type { RequestContext } from '../request-context.ts'
+import { topicOf } from '../topics/names.ts'
+
+/** The most steps of matching one expression against all topics. A usual expression takes about 100 for each topic. */
+const REGEX_STEPS_MAX = 50_000_000
+/** After checking a subscription, a node pauses this long for each topic in it, or in the cluster for an expression. */
+const PAUSE_MS_PER_TOPIC = 0.5
+/** A check of up to this many topics is cheap enough for every heartbeat. */
+const TOPICS_WITHOUT_PAUSE = 100
+const REGEX_STEPS_PER_TOPIC = 1_000
+
+/** The earliest time of the next check of a subscription. Members share subscriptions, and so they share the checks. */
+const nextChecks = new WeakMap<SubscriptionView, number>()
+
+/** A subscription in the form of the command `reconcileGroupMember`. */
+export interface ResolvedSubscription {
+  readonly topics: readonly string[]
+  readonly regex: string
+  readonly matches: readonly string[]
+}
+
+/** Rejects with KafkaError if the expression is invalid or too costly. Adds the number of topics visited to `cost`. */
+export async function resolveSubscription(
+  context: RequestContext,
+  { topics, regex }: Omit<ResolvedSubscription, 'matches'>,
+  cost = { topics: 0 },
+): Promise<ResolvedSubscription> {
+  const matches = regex === '' ? [] : await runInTimeSlices(systemClock, matchingStreams(context, compile(regex), cost))
+  return { topics, regex, matches }
+}
+
+/** Returns the subscription, resolved again, if topics or the user's permissions have changed in a way that affects it. */
+export async function outdatedSubscription(
+  context: RequestContext,
+  assignment: GroupAssignmentView,
+  subscription: SubscriptionView,
+): Promise<ResolvedSubscription | undefined> {
+  if (systemClock.now() < (nextChecks.get(subscription) ?? 0)) return undefined
+  const cost = { topics: subscription.topics.length }
+  const resolved = await resolveSubscription(context, subscription, cost)
+  const streams = subscribedStreams(resolved.topics, resolved.matches, (name) => context.may('read stream', name))
+  if (!isSameList(streams, subscription.streams)) return resolved
+  if (hasChangedStreams(assignment, streams, context.view.streamMetadata)) return resolved
+  nextChecks.set(subscription, systemClock.now() + (cost.topics - TOPICS_WITHOUT_PAUSE) * PAUSE_MS_PER_TOPIC)
+  return undefined
+}
+
+/** As in Kafka, the expression must match the whole name. */
+function compile(source: string): Regex {
+  const flags = source.startsWith('(?i)') ? '(?i)' : ''
+  // The expression is first compiled alone, since the added parentheses would make `a)(b` valid.
+  const alone = Regex.compile(source)
+  const regex = typeof alone === 'string' ? alone : Regex.compile(`${flags}^(${source.slice(flags.length)})$`)
+  if (typeof regex !== 'string') return regex
+  throw new KafkaError(Code.invalidRegularExpression, `the regular expression is invalid: ${regex}`)
+}
+
+function* matchingStreams(
+  { view, may }: RequestContext,
+  regex: Regex,
+  cost: { topics: number },
+): Generator<undefined, string[]> {
+  const matches: string[] = []
+  const [all, counter] = [view.allStreamMetadata(), { steps: 0 }]
+  for (const { name } of all) {
+    const topic = may('read stream', name) ? topicOf(name) : undefined
+    if (topic !== undefined && regex.matches(Buffer.from(topic), counter)) matches.push(name)
+    if (counter.steps > REGEX_STEPS_MAX) {
+      const message = `the regular expression takes more than ${REGEX_STEPS_MAX} steps to match all topics`
+      throw new KafkaError(Code.invalidRegularExpression, message)
+    }
+    yield
+  }
+  cost.topics += all.length + counter.steps / REGEX_STEPS_PER_TOPIC
+  return matches
+}

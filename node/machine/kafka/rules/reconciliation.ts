@@ -1,0 +1,108 @@
+/**
+ * Moves the members of a Kafka group of the type `consumer` toward their targets (ADR 51). A member gets a partition
+ * only after the previous owner has confirmed its revocation, or was removed.
+ */
+import { isClassic } from '../../../../wire/model/consumer-group.ts'
+import {
+  electAssignor,
+  freePartitions,
+  isReconciled,
+  type PartitionId,
+} from '../../../../wire/model/group-assignment.ts'
+import type { State } from '../../state/state.ts'
+import { GENERATION_MAX, type KafkaGroup, type Member } from '../state/groups.ts'
+import { assignors, poolsOf } from './assignors.ts'
+
+/**
+ * Starts a group epoch, which makes the targets outdated. The epoch rises by two, and a member has the number in
+ * between while it revokes partitions. So a heartbeat with that number was sent after the member learned of the
+ * revocation, and no delayed heartbeat can pass for its confirmation.
+ */
+export function raiseGroupEpoch(state: State, group: KafkaGroup): void {
+  group.generation = group.generation + 2 > GENERATION_MAX ? 2 : group.generation + 2
+  state.walked += group.members.size
+  // A classic member must join again, and learns that from a heartbeat within its session timeout.
+  for (const member of group.members.values()) {
+    if (isClassic(member)) startDeadline(state, member, member.sessionTimeoutMs)
+  }
+}
+
+/** Starts the member's rebalance timeout, unless it is running. */
+export function startDeadline(state: State, { membership, rebalanceTimeoutMs }: Member, extraMs = 0): void {
+  membership!.deadlineMs = Math.min(membership!.deadlineMs, state.timeMs + rebalanceTimeoutMs + extraMs)
+}
+
+/** Runs the assignor if the targets are outdated. Only commands call it, since it could exceed a timer's budget. */
+export function updateTargets(state: State, group: KafkaGroup): void {
+  const assignment = group.assignment!
+  if (assignment.epoch === group.generation) return
+  // A static member keeps its place in this order when it restarts.
+  const placeOf = ({ instance, id }: Member) => (instance === undefined ? `1${id}` : `0${instance}`)
+  const members = [...group.members.values()].sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1))
+  const subscriptions = members.map(({ membership }) => membership!.subscription)
+  const { streams, pools } = poolsOf(subscriptions, (name) => assignment.streams.get(name))
+  const previous = members.map(({ membership }) => membership!.target)
+  const { targets, work } = assignors[electAssignor(members)](pools, previous)
+  for (const [i, { membership }] of members.entries()) membership!.target = targets[i]!
+  assignment.setStreams(streams)
+  assignment.epoch = group.generation
+  state.walked += work + members.length
+  for (const subscription of new Set(subscriptions)) state.walked += subscription.streams.length
+}
+
+/**
+ * Takes the member to the group's epoch, or starts the revocation of the partitions that are not in its target.
+ * `consumes` tells whether the member may still be consuming a partition.
+ */
+export function advanceMember(
+  state: State,
+  group: KafkaGroup,
+  member: Member,
+  consumes: (id: PartitionId) => boolean = () => true,
+): void {
+  const membership = member.membership!
+  const { assigned, revoking, target } = membership
+  if (membership.epoch === group.generation) return
+  state.walked += assigned.size + revoking.size
+  for (const [id, epoch] of assigned) {
+    if (target.has(id)) continue
+    assigned.delete(id)
+    revoking.set(id, epoch)
+  }
+  membership.epoch = group.generation - Number([...revoking.keys()].some(consumes))
+  if (revoking.size > 0) startDeadline(state, member)
+}
+
+/** Frees the partitions that the member was revoking, and stops its rebalance timeout. */
+export function finishRevocation(state: State, group: KafkaGroup, member: Member): void {
+  const membership = member.membership!
+  state.walked += membership.revoking.size
+  for (const id of membership.revoking.keys()) group.assignment!.owned.delete(id)
+  membership.revoking.clear()
+  membership.deadlineMs = Number.POSITIVE_INFINITY
+}
+
+/** Gives a member that has reached the group's epoch the partitions of its target that are free. */
+export function assignFreePartitions(state: State, group: KafkaGroup, member: Member): void {
+  const membership = member.membership!
+  if (membership.epoch !== group.generation || membership.revoking.size > 0) return
+  state.walked += membership.target.size
+  for (const id of freePartitions(group.assignment!, membership)) {
+    membership.assigned.set(id, membership.epoch)
+    group.assignment!.owned.add(id)
+  }
+}
+
+/** Derives the group's state from its members. */
+export function updateGroupState(state: State, group: KafkaGroup): void {
+  const members = [...group.members.values()]
+  if (members.length === 0) {
+    if (group.state !== 'empty') group.usedMs = state.timeMs
+    group.state = 'empty'
+    updateTargets(state, group)
+  } else if (group.assignment!.epoch !== group.generation) group.state = 'assigning'
+  else {
+    const isStable = members.every(({ membership }) => isReconciled(membership!, group.generation))
+    group.state = isStable ? 'stable' : 'reconciling'
+  }
+}

@@ -1,0 +1,129 @@
+/** The subscriptions of Kafka groups of the type `consumer`, and the limits that bound their memory and work. */
+import { limits } from '../../../../wire/limits.ts'
+import {
+  hasChangedStreams,
+  isSameList,
+  type SubscribedStream,
+  sortedSet,
+  subscribedStreams,
+} from '../../../../wire/model/group-assignment.ts'
+import { limitRejection } from '../../base/cluster-limits.ts'
+import { excess } from '../../commands/result.ts'
+import { deny } from '../../routing/authorize.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State } from '../../state/state.ts'
+import { partitionsIn, type Subscription, subscriptionCharacters } from '../state/assignments.ts'
+import type { KafkaGroup, Member } from '../state/groups.ts'
+import { kafkaOf } from '../state/kafka.ts'
+import { countSubscribers, poolsOf } from './assignors.ts'
+import { excessOfCharacters } from './group-lifecycle.ts'
+
+/** A checked change of the subscriptions in a group. */
+export interface SubscriptionChange {
+  /** The subscription of each member, by its id. */
+  readonly subscriptions: ReadonlyMap<string, Subscription>
+  readonly streams: Map<string, SubscribedStream>
+}
+
+/** Builds a subscription with the streams that the user may read. */
+export function subscriptionOf(
+  state: State,
+  user: string,
+  topics: readonly string[],
+  regex = '',
+  matches: readonly string[] = [],
+): Subscription {
+  state.walked += topics.length + matches.length
+  const mayRead = (name: string) => deny(state, { user }, 'read stream', name) === undefined
+  const streams = subscribedStreams(topics, regex === '' ? [] : matches, mayRead)
+  return { user, topics: sortedSet(topics), regex, streams, members: 0 }
+}
+
+/** Returns the subscription of each member by its id. Empty for a classic group. */
+export function subscriptionsIn(group: KafkaGroup | undefined): Map<string, Subscription> {
+  const members = group?.assignment === undefined ? [] : [...group.members.values()]
+  return new Map(members.map(({ id, membership }) => [id, membership!.subscription]))
+}
+
+/**
+ * Checks that the member `id`, which is or replaces `previous`, can have the subscription `wanted`. Changes nothing, and
+ * returns undefined if nothing needs to change. Members with an equal subscription get the same streams, so a new topic
+ * that matches their regular expression causes only one rebalance.
+ */
+export function planSubscription(
+  state: State,
+  group: KafkaGroup | undefined,
+  { id, previous }: { readonly id: string; readonly previous: Member | undefined },
+  wanted: Subscription,
+  present: ReadonlyMap<string, Subscription> = subscriptionsIn(group),
+): SubscriptionChange | Rejection | undefined {
+  const find = (name: string) => {
+    const stream = state.streams.get(name)
+    return stream && { id: stream.id, partitions: stream.partitions.length }
+  }
+  const isEqual = ({ user, regex, topics }: Subscription) =>
+    user === wanted.user && regex === wanted.regex && isSameList(topics, wanted.topics)
+  const own = previous?.membership?.subscription
+  const isKept = own !== undefined && isEqual(own) && isSameList(own.streams, wanted.streams)
+  if (isKept && !hasChangedStreams(group!.assignment!, own.streams, find)) return undefined
+
+  const equal = [...new Set(present.values())].find(isEqual)
+  const subscriptions = new Map([...present].map(([member, each]) => [member, each === equal ? wanted : each]))
+  if (previous !== undefined) subscriptions.delete(previous.id)
+  subscriptions.set(id, wanted)
+  const distinct = [...new Set(subscriptions.values())]
+  const names = distinct.reduce((sum, { topics, streams }) => sum + Math.max(topics.length, streams.length), 0)
+  state.walked += subscriptions.size + names
+  const most = limits.subscribedTopicsPerGroupMax
+  const tooMany = excess(0, names, most, 'topics in the distinct subscriptions of the consumer group')
+  if (tooMany !== undefined) return tooMany
+  const { streams, pools } = poolsOf([...subscriptions.values()], find)
+  const assignment = group?.assignment
+  // A change that adds no partition is allowed even above a limit.
+  const isKnown = assignment && !hasChangedStreams(assignment, [...streams.keys()], find)
+  const partitions = isKnown ? 0 : Math.max(partitionsIn(streams), assignment?.owned.size ?? 0)
+  const rejection =
+    excessOfNames([...subscriptions.values()]) ??
+    excess(0, countSubscribers(pools), most, 'overlaps between the subscriptions of the consumer group') ??
+    excessOfCharacters(state, group, charactersIn(distinct) - charactersIn(subscriptionsIn(group).values())) ??
+    excessOfPartitions(state, group, group?.creator ?? wanted.user, partitions)
+  return rejection ?? { subscriptions, streams }
+}
+
+/** Applies the result of `planSubscription`, once the member is in the group. The caller must raise the group epoch. */
+export function changeSubscriptions(state: State, group: KafkaGroup, change: SubscriptionChange): void {
+  const { consumerGroups } = kafkaOf(state)
+  for (const [id, each] of change.subscriptions) consumerGroups.subscribe(group.members.get(id)!.membership!, each)
+  group.assignment!.setStreams(change.streams)
+}
+
+/** A description of the group repeats the named topics for each member, so here shared subscriptions count repeatedly. */
+function excessOfNames(ofMembers: readonly Subscription[]): Rejection | undefined {
+  const sizes = new Map([...new Set(ofMembers)].map((each) => [each, subscriptionCharacters({ ...each, streams: [] })]))
+  const characters = ofMembers.reduce((sum, each) => sum + sizes.get(each)!, 0)
+  return excess(0, characters, limits.charactersPerConsumerGroupMax, 'characters in the topics that the members name')
+}
+
+function charactersIn(subscriptions: Iterable<Subscription>): number {
+  return [...new Set(subscriptions)].reduce((sum, each) => sum + subscriptionCharacters(each), 0)
+}
+
+/**
+ * Groups may subscribe to as many partitions as they could commit offsets for. So the limit and the quota
+ * `committedOffsets` also apply to the number of subscribed partitions. `after` is the group's new number.
+ */
+export function excessOfPartitions(
+  state: State,
+  group: KafkaGroup | undefined,
+  creator: string,
+  after: number,
+): Rejection | undefined {
+  const { partitions, partitionsByUser } = kafkaOf(state).consumerGroups
+  const before = group?.partitions ?? 0
+  const quota = state.users.get(creator)?.quotas.committedOffsets ?? Number.POSITIVE_INFINITY
+  const ofUser = `subscribed partitions in the consumer groups of the user '${creator}' (quota committedOffsets)`
+  return (
+    excess(partitionsByUser.of(creator) - before, after, quota, ofUser) ??
+    limitRejection(state, 'committedOffsets', partitions - before, after, 'subscribed partitions in consumer groups')
+  )
+}

@@ -1,0 +1,57 @@
+/** The additional state of Kafka groups of the type `consumer` (wire/model/group-assignment.ts). */
+import type {
+  Assignor,
+  GroupAssignmentView,
+  MembershipView,
+  PartitionId,
+  SubscribedStream,
+  SubscriptionView,
+} from '../../../../wire/model/group-assignment.ts'
+
+/** What each name in a subscription counts toward the limits on characters, in addition to its length. */
+export const NAME_OVERHEAD_CHARACTERS = 16
+
+export interface Subscription extends SubscriptionView {
+  /** The user whose permissions select the `streams`. */
+  readonly user: string
+  readonly topics: string[]
+  readonly streams: string[]
+  /** The number of members that share the subscription. */
+  members: number
+}
+
+export class Membership implements MembershipView {
+  epoch = 0
+  /** The lowest epoch that the member can have had since it last joined. */
+  joinEpoch = 0
+  subscription: Subscription = { user: '', topics: [], regex: '', streams: [], members: 1 }
+  assignor: Assignor | undefined = undefined
+  rack = ''
+  isAway = false
+  /** The machine time at which the member is removed, unless it has done its part of the rebalance. */
+  deadlineMs = Number.POSITIVE_INFINITY
+  target = new Set<PartitionId>()
+  readonly assigned = new Map<PartitionId, number>()
+  readonly revoking = new Map<PartitionId, number>()
+}
+
+export class GroupAssignment implements GroupAssignmentView {
+  epoch = 0
+  streams = new Map<string, SubscribedStream>()
+  /** The number of partitions in `streams`. */
+  partitions = 0
+  readonly owned = new Set<PartitionId>()
+
+  setStreams(streams: Map<string, SubscribedStream>): void {
+    this.streams = streams
+    this.partitions = partitionsIn(streams)
+  }
+}
+
+export function partitionsIn(streams: ReadonlyMap<string, SubscribedStream>): number {
+  return [...streams.values()].reduce((sum, { partitions }) => sum + partitions, 0)
+}
+
+export function subscriptionCharacters({ topics, regex, streams }: SubscriptionView): number {
+  return [...topics, ...streams].reduce((sum, name) => sum + name.length + NAME_OVERHEAD_CHARACTERS, regex.length)
+}

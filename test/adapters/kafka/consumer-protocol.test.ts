@@ -1,0 +1,87 @@
+/** Groups with `group.protocol=consumer`. The differential test compares the errors of invalid requests with Kafka's. */
+import { beforeEach, expect, it } from 'vitest'
+import type { Client } from '../../../client/index.ts'
+import type { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { Code } from '../../../node/adapters/kafka/errors.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { classicAssignment, classicSubscription } from '../../support/kafka-metadata.ts'
+import { KAFKA, newName, useCluster, wireClientOf } from './cluster.ts'
+import { TestConsumer } from './group-consumer.ts'
+import { TestMember } from './group-member.ts'
+
+const mesh = useCluster(1, { tokens: ['master'], kafka: { ...KAFKA.kafka, consumerSessionTimeoutMs: 1_800_000 } })
+
+let root: Client
+let client: WireClient
+/** The name of the test's group, and of its topic with two partitions. */
+let name: string
+let a: TestConsumer
+let b: TestConsumer
+
+async function connect(user = 'root', password = 'master'): Promise<WireClient> {
+  const connection = await wireClientOf(mesh())
+  expect(await connection.logIn(user, password)).toBe(0)
+  return connection
+}
+
+beforeEach(async () => {
+  root = closeAfterTest(await mesh().client('n1', { token: 'master' }))
+  client = await connect()
+  name = newName()
+  await client.createTopic(name, 2)
+  a = new TestConsumer(client, name, 'a')
+  b = new TestConsumer(client, name, 'b')
+})
+
+it('A partition moves when its owner reports the revocation, and all listings show the state', async () => {
+  expect([await a.join([name]), await a.commit(name), await b.join([name])]).toEqual([[[0, 1]], 0, []])
+  const delayed = Object.assign(new TestConsumer(await connect(), name, 'a'), { epoch: a.epoch })
+  expect([await a.heartbeat(), await a.heartbeat({ topicPartitions: null })]).toEqual([[[0]], [[0]]])
+  expect([await delayed.heartbeat(), await b.heartbeat()]).toEqual([[[0]], []])
+  expect(await root.admin.consumerGroups({ stream: name })).toMatchObject([{ state: 'reconciling', members: 2 }])
+  expect([await a.heartbeat(), await b.heartbeat(), (await a.describe()).groupState]).toEqual([[[0]], [[1]], 'Stable'])
+  const listed = async (type: string) =>
+    (await client.call('ListGroups', { typesFilter: [type] })).groups.some(({ groupId }) => groupId === name)
+  expect([await listed('Consumer'), await listed('classic')]).toEqual([true, false])
+  const stale = [await a.commit(name, a.epoch + 1), await a.fetchOffsets(a.epoch - 1)]
+  expect(stale).toEqual([Code.staleMemberEpoch, Code.staleMemberEpoch])
+})
+
+it('A member need not report the revocation of a partition that it was never told about', async () => {
+  await b.join([name])
+  await a.join([name])
+  await b.heartbeat({ memberEpoch: -1 })
+  const delayed = Object.assign(new TestConsumer(await connect(), name, 'a'), { epoch: a.epoch })
+  expect([await delayed.heartbeat(), await b.join([name])]).toEqual([[[0, 1]], []])
+  for (let i = 0; i < 2; i++) await a.heartbeat({ topicPartitions: null })
+  expect(await b.heartbeat()).toEqual([[1]])
+})
+
+it('A regular expression matches whole names that the user may read, and follows the topics', async () => {
+  const password = 'a long password'
+  await root.admin.setUser(name, { password, rights: { read: [name, `${name}.new`, `${name}.new-1`], write: ['#'] } })
+  a.client = await connect(name, password)
+  expect(await a.join([], { subscribedTopicRegex: 'a)(b' })).toBe(Code.invalidRegularExpression)
+  await client.createTopic(`${name}.secret`, 4)
+  expect(await a.join([], { subscribedTopicRegex: `(?i)${name}\\.[A-Z]+` })).toEqual([])
+  for (const suffix of ['new', 'new-1']) await client.createTopic(`${name}.${suffix}`)
+  expect(await a.heartbeat()).toEqual([[0]])
+  await client.call('CreatePartitions', { topics: [{ name: `${name}.new`, count: 3, assignments: null }] })
+  expect(await a.heartbeat()).toEqual([[0, 1, 2]])
+  await client.call('DeleteTopics', { topics: [{ name: `${name}.new` }] })
+  expect(await a.heartbeat()).toEqual([])
+})
+
+it('A classic member gets its partitions from the cluster, and leads again when it is alone', async () => {
+  const old = Object.assign(new TestMember(client, name), { metadata: classicSubscription([name]) })
+  const rejoin = async () => [await old.heartbeat(), (await old.join()).leader, (await old.sync()).assignment]
+  const given = (...partitions: number[]) => [Code.rebalanceInProgress, '', classicAssignment([[name, partitions]])]
+  await a.join([name])
+  await old.lead()
+  expect([await old.heartbeat(), await a.heartbeat(), await a.heartbeat()]).toEqual([0, [[0]], [[0]]])
+  expect(await rejoin()).toEqual(given(1))
+  await client.call('CreatePartitions', { topics: [{ name, count: 4, assignments: null }] })
+  expect(await rejoin()).toEqual(given(1, 3))
+  await a.heartbeat({ memberEpoch: -1 })
+  expect((await rejoin()).slice(0, 2)).toEqual([Code.rebalanceInProgress, old.memberId])
+})
