@@ -57,6 +57,14 @@ it('A member need not report the revocation of a partition that it was never tol
   expect(await b.heartbeat()).toEqual([[1]])
 })
 
+it('The next heartbeat corrects a subscription that a delayed one has restored', async () => {
+  await a.join([])
+  const delayed = Object.assign(new TestConsumer(await connect(), name, 'a'), { epoch: a.epoch })
+  await a.heartbeat({ subscribedTopicNames: [name] })
+  expect([await delayed.heartbeat({ subscribedTopicNames: [] }), await a.heartbeat()]).toEqual([[], []])
+  expect(await a.heartbeat()).toEqual([[0, 1]])
+})
+
 it('A regular expression matches whole names that the user may read, and follows the topics', async () => {
   const password = 'a long password'
   await root.admin.setUser(name, { password, rights: { read: [name, `${name}.new`, `${name}.new-1`], write: ['#'] } })

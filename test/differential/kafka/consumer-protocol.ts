@@ -77,7 +77,7 @@ export const consumerProtocolCases: Readonly<Record<string, (scene: Scene) => Pr
     await poll('the revocation', async () => [await a.heartbeat()].flat(2).length === 2)
     seen.push(await b.heartbeat(), await describe(a), await stable(4, a, b), await listed(scene), await remove())
     seen.push((await side.call('DescribeGroups', { groups: [groupId] })).groups)
-    await side.call('CreatePartitions', { topics: [{ name: topic, count: 6, assignments: null }] })
+    await side.call('CreatePartitions', { topics: [{ name: topic, count: 6, assignments: null }], timeoutMs: 60_000 })
     seen.push(await stable(6, a, b))
     await a.heartbeat({ memberEpoch: -1 })
     seen.push(await stable(6, b))

@@ -20,6 +20,7 @@ import {
   type MembershipView,
   type PartitionId,
   partitionIdOf,
+  type SubscriptionView,
   sortedSet,
 } from '../../../../wire/model/group-assignment.ts'
 import type { Request, Response } from '../codec/types.ts'
@@ -64,6 +65,8 @@ const heartbeatErrors: Translation = {
 interface LastAnswer {
   readonly epoch: number
   readonly assigned: readonly PartitionId[]
+  /** Stands in for omitted fields, in case a delayed heartbeat has restored an earlier subscription in the group. */
+  readonly subscription: SubscriptionView
   /** The partitions of the client's last report, and those that it was sent since. Undefined without a report. */
   readonly mayConsume: ReadonlySet<PartitionId> | undefined
 }
@@ -97,7 +100,12 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   const revoking = [...membership.revoking.keys()].filter((id) => mayConsume?.has(id))
   answers.delete(key)
   if (answers.size === MEMBERS_PER_CONNECTION_MAX) answers.delete(answers.keys().next().value!)
-  answers.set(key, { epoch: membership.epoch, assigned, mayConsume: mayConsume && new Set([...assigned, ...revoking]) })
+  answers.set(key, {
+    epoch: membership.epoch,
+    subscription: membership.subscription,
+    assigned,
+    mayConsume: mayConsume && new Set([...assigned, ...revoking]),
+  })
   // After an error or a timeout, a client repeats all fields, and gets its assignment again.
   const isKnown = last !== undefined && request.rebalanceTimeoutMs < 0 && isSameList(last.assigned, assigned)
   const topicPartitions = Array.from(partitionsByStream(isKnown ? [] : assigned), ([id, partitions]) => {
@@ -128,7 +136,7 @@ async function reconcile(
     rebalanceTimeoutMs: timeoutMs < 0 ? undefined : Math.min(Math.max(1, timeoutMs), limits.delayMsMax),
     rack: request.rackId ?? undefined,
     assignor: ASSIGNORS.find((each) => each === request.serverAssignor),
-    subscription: await changedSubscription(request, context, identity),
+    subscription: await changedSubscription(request, context, identity, last),
   }
   if (epoch === JOIN) {
     await send(context, command)
@@ -157,11 +165,13 @@ async function changedSubscription(
   { memberEpoch, subscribedTopicNames: names, subscribedTopicRegex }: Heartbeat,
   context: RequestContext,
   identity: MemberIdentity,
+  last: LastAnswer | undefined,
 ): Promise<ResolvedSubscription | undefined> {
   const found = memberEpoch === JOIN ? undefined : findMember(context, identity, memberEpoch)
   const known = found?.membership.subscription
-  const topics = names === null ? (known?.topics ?? []) : sortedSet(names)
-  const regex = subscribedTopicRegex ?? known?.regex ?? ''
+  const previous = last?.subscription ?? known
+  const topics = names === null ? (previous?.topics ?? []) : sortedSet(names)
+  const regex = subscribedTopicRegex ?? previous?.regex ?? ''
   return known?.regex === regex && isSameList(known.topics, topics)
     ? await outdatedSubscription(context, found!.group.assignment!, known)
     : await resolveSubscription(context, { topics, regex })

@@ -4,7 +4,7 @@ import { type PartitionId, splitPartitionId } from '../../../../wire/model/group
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
 import { groupScene } from '../../support/consumer-group-scene.ts'
-import { codeOf } from '../../support/world.ts'
+import { codeOf, World } from '../../support/world.ts'
 import { Consumers, type Step } from './consumers.ts'
 
 const STREAMS = ['s', 't', 'u']
@@ -15,9 +15,11 @@ function forSeeds(numRuns: number, check: (random: Chooser) => void): void {
 }
 
 it('No partition has two consumers, whatever is delayed or lost, and all have one when the faults end', () => {
+  let count = 0
   const states = new Set<string | undefined>()
   forSeeds(runs(100), (random) => {
-    const { world, client, declare } = groupScene()
+    // Every tenth run restores the machine from a checkpoint after each entry.
+    const { world, client, declare } = groupScene(count++ % 10 === 0 ? undefined : new World())
     const consumers = new Consumers(random, () => world.machine, STREAMS)
     const consumed = () =>
       consumers.all.flatMap(({ member, consuming }) => (consumers.group?.members.has(member) ? consuming : []))
@@ -41,6 +43,7 @@ it('No partition has two consumers, whatever is delayed or lost, and all have on
         client.control({ type: 'leaveConsumerGroup', group: 'g', member })
     }
     for (let round = 0; round < 12; round++) for (const each of consumers.all) run(consumers.next(each))
+    for (const each of consumers.all) if (each.mustSync) run(consumers.next(each))
     if (consumers.group!.assignment === undefined) return
     const topics = [...new Set(consumers.all.flatMap((each) => each.topics))]
     const partitions = topics.reduce((sum, name) => sum + (world.machine.streams.metadata(name)?.partitions ?? 0), 0)
@@ -50,7 +53,7 @@ it('No partition has two consumers, whatever is delayed or lost, and all have on
 })
 
 it('The uniform assignor is balanced, and with equal subscriptions moves partitions only to a new member', () => {
-  forSeeds(100, (random) => {
+  forSeeds(runs(200), (random) => {
     const streams = new Map(STREAMS.map((name, id) => [name, { id, partitions: 1 + random.below(12) }]))
     const [isEqual, all] = [random.chance(0.5), { topics: [], regex: '', streams: STREAMS }]
     const subscriptions = [all]
