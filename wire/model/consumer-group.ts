@@ -3,7 +3,7 @@
  * they have reached. In a classic group, the cluster does not interpret the members' metadata and assignments. In a
  * group of the type `consumer`, it assigns the partitions itself. The error messages are part of the replicated state.
  */
-import type { Assignor, GroupAssignmentView, MembershipView } from './group-assignment.ts'
+import type { Assignor, GroupAssignmentView, MembershipView } from './kafka/group-assignment.ts'
 
 /** The interval at which a node tells the cluster which Kafka group members have sent it heartbeats, milliseconds. */
 export const HEARTBEAT_REPORT_MS = 1_000

@@ -161,7 +161,7 @@ it('Each group is listed by one node, and can be filtered by its state', async (
     const lists = await Promise.all(clients.map((client) => client.call('ListGroups', { statesFilter })))
     return lists.flatMap(({ groups }) => groups).filter((each) => each.groupId === groupId)
   }
-  const listed = [{ groupId, protocolType: 'consumer', groupState: 'Stable' }]
+  const listed = [{ groupId, protocolType: 'consumer', groupState: 'Stable', groupType: 'classic' }]
   expect([await list(), await list('stable'), await list('Empty')]).toEqual([listed, listed, []])
 })
 

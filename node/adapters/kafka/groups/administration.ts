@@ -1,6 +1,6 @@
 /** The requests that list, describe and delete groups. A user sees only the groups that it may read or configure. */
 import { type ConsumerGroupState, isClassic, type KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
-import { electAssignor, type PartitionId } from '../../../../wire/model/group-assignment.ts'
+import { electAssignor, type PartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'

@@ -3,7 +3,7 @@ import {
   type GroupAssignmentView,
   type PartitionId,
   splitPartitionId,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { ByteWriter } from '../../../record-batches/bytes.ts'
 import { StructureWriter } from '../codec/structures.ts'

@@ -22,7 +22,7 @@ import {
   partitionIdOf,
   type SubscriptionView,
   sortedSet,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import type { Request, Response } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { refusal } from '../reporting.ts'

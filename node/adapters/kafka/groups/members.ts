@@ -12,7 +12,7 @@ import {
   type MemberView,
   memberRejection,
 } from '../../../../wire/model/consumer-group.ts'
-import { freePartitions } from '../../../../wire/model/group-assignment.ts'
+import { freePartitions } from '../../../../wire/model/kafka/group-assignment.ts'
 import { every, systemClock } from '../../../base/clock.ts'
 import type { Request, Response } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'

@@ -8,7 +8,7 @@ import {
   isSameList,
   type SubscriptionView,
   subscribedStreams,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import { Regex } from '../../../../wire/model/policies/regex.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'

@@ -1,5 +1,5 @@
 /** The additional state of Kafka groups of the type `consumer` in a checkpoint. */
-import { ASSIGNORS, partitionIdOf, splitPartitionId } from '../../../../wire/model/group-assignment.ts'
+import { ASSIGNORS, partitionIdOf, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { flatMap, map } from '../../checkpoint/capture-steps.ts'
 import { allOf, converted, flag, integer, oneOf, real, text } from '../../checkpoint/columns.ts'
 import { ensure, present } from '../../checkpoint/format.ts'

@@ -1,7 +1,7 @@
 /** The state machine's side of Kafka's ConsumerGroupHeartbeat. Only heartbeats that change something reach the log. */
 import { limits } from '../../../../wire/limits.ts'
 import { type ConsumerProtocolCommand, heartbeatRejection, isClassic } from '../../../../wire/model/consumer-group.ts'
-import { ASSIGNORS, electAssignor } from '../../../../wire/model/group-assignment.ts'
+import { ASSIGNORS, electAssignor } from '../../../../wire/model/kafka/group-assignment.ts'
 import { invalid, isIn, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'

@@ -8,7 +8,7 @@ import {
   partitionIdOf,
   type SubscribedStream,
   type SubscriptionView,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import { COMMAND_WORK_PER_ENTRY_MAX } from '../../base/constants.ts'
 
 /** How often the uniform assignor may balance all pools. Each pass leaves a complete assignment. */

@@ -3,7 +3,7 @@
  * of the type `consumer` must understand them. Later versions of both formats only append fields.
  */
 import { limits } from '../../../../wire/limits.ts'
-import { type PartitionId, partitionIdOf } from '../../../../wire/model/group-assignment.ts'
+import { type PartitionId, partitionIdOf } from '../../../../wire/model/kafka/group-assignment.ts'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import type { State } from '../../state/state.ts'
 

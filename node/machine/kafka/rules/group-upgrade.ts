@@ -1,6 +1,6 @@
 /** Converts a classic Kafka group to the type `consumer`. Its members keep their partitions and their generation. */
 import { limits } from '../../../../wire/limits.ts'
-import type { PartitionId } from '../../../../wire/model/group-assignment.ts'
+import type { PartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { GroupAssignment, Membership, type Subscription } from '../state/assignments.ts'

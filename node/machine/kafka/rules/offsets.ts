@@ -12,7 +12,7 @@ import {
   staleGeneration,
   unknownMemberRejection,
 } from '../../../../wire/model/consumer-group.ts'
-import { partitionIdOf } from '../../../../wire/model/group-assignment.ts'
+import { partitionIdOf } from '../../../../wire/model/kafka/group-assignment.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { limitRejection } from '../../base/cluster-limits.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'

@@ -8,7 +8,7 @@ import {
   freePartitions,
   isReconciled,
   type PartitionId,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import type { State } from '../../state/state.ts'
 import { GENERATION_MAX, type KafkaGroup, type Member } from '../state/groups.ts'
 import { assignors, poolsOf } from './assignors.ts'

@@ -6,7 +6,7 @@ import {
   type SubscribedStream,
   sortedSet,
   subscribedStreams,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 import { limitRejection } from '../../base/cluster-limits.ts'
 import { excess } from '../../commands/result.ts'
 import { deny } from '../../routing/authorize.ts'
@@ -40,7 +40,7 @@ export function subscriptionOf(
 }
 
 /** Returns the subscription of each member by its id. Empty for a classic group. */
-export function subscriptionsIn(group: KafkaGroup | undefined): Map<string, Subscription> {
+function subscriptionsIn(group: KafkaGroup | undefined): Map<string, Subscription> {
   const members = group?.assignment === undefined ? [] : [...group.members.values()]
   return new Map(members.map(({ id, membership }) => [id, membership!.subscription]))
 }

@@ -1,4 +1,4 @@
-/** The additional state of Kafka groups of the type `consumer` (wire/model/group-assignment.ts). */
+/** The additional state of Kafka groups of the type `consumer` (wire/model/kafka/group-assignment.ts). */
 import type {
   Assignor,
   GroupAssignmentView,
@@ -6,7 +6,7 @@ import type {
   PartitionId,
   SubscribedStream,
   SubscriptionView,
-} from '../../../../wire/model/group-assignment.ts'
+} from '../../../../wire/model/kafka/group-assignment.ts'
 
 /** What each name in a subscription counts toward the limits on characters, in addition to its length. */
 export const NAME_OVERHEAD_CHARACTERS = 16

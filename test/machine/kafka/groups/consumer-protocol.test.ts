@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { COMMAND_WORK_PER_ENTRY_MAX } from '../../../../node/machine/base/constants.ts'
 import { assignors, poolsOf } from '../../../../node/machine/kafka/rules/assignors.ts'
-import { ASSIGNORS, type PartitionId, splitPartitionId } from '../../../../wire/model/group-assignment.ts'
+import { ASSIGNORS, type PartitionId, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { classicAssignment, classicSubscription } from '../../../support/kafka-metadata.ts'
 import { quotaScene } from '../../quotas/scene.ts'
 import { groupScene, joining, REBALANCE_MS, SESSION_MS } from '../../support/consumer-group-scene.ts'

@@ -5,7 +5,7 @@
 import type { Machine } from '../../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { ConsumerProtocolCommand } from '../../../../wire/model/consumer-group.ts'
-import { ASSIGNORS, type PartitionId, splitPartitionId } from '../../../../wire/model/group-assignment.ts'
+import { ASSIGNORS, type PartitionId, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { classicSubscription, type TopicPartitions } from '../../../support/kafka-metadata.ts'
 import { type Chooser, withoutUndefined } from '../../random/draws.ts'
 import { joining, REBALANCE_MS, SESSION_MS } from '../../support/consumer-group-scene.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { assignors, poolsOf } from '../../../../node/machine/kafka/rules/assignors.ts'
-import { type PartitionId, splitPartitionId } from '../../../../wire/model/group-assignment.ts'
+import { type PartitionId, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
 import { groupScene } from '../../support/consumer-group-scene.ts'

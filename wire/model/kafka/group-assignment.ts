@@ -2,8 +2,8 @@
  * Kafka groups of the type `consumer` (KIP-848, ADR 51), whose partitions the cluster assigns. This file has what the
  * state machine and the Kafka adapter share, so that the adapter can tell which heartbeats need a log entry.
  */
-import { encodeName } from './name-escape.ts'
-import { streamNameProblem } from './names.ts'
+import { encodeName } from '../name-escape.ts'
+import { streamNameProblem } from '../names.ts'
 
 /** The machine version from which a group can have the type `consumer`. */
 export const CONSUMER_PROTOCOL_VERSION = 6
