@@ -5,6 +5,7 @@
 import { expect, it } from 'vitest'
 import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
 import { fc, runs } from '../../support/property.ts'
+import { Consumers } from '../kafka/groups/consumers.ts'
 import { ProducerClient } from '../kafka/producers/client.ts'
 import { Chooser, withoutUndefined } from '../random/draws.ts'
 import { pipelineFrame, pipelineResultOf, RandomRedisClient } from '../redis/client.ts'
@@ -21,6 +22,7 @@ const STRICT: readonly Quota[] = [
   'redisPendingEntries',
   'producers',
   'committedOffsets',
+  'groupMembers',
 ]
 
 function drawQuotas(random: Chooser) {
@@ -45,6 +47,8 @@ function run(seed: number, seen: Set<string>): void {
     true,
   )
   const redis = new RandomRedisClient(random, machine, NAMES)
+  const consumers = new Consumers(new Chooser(seed), () => machine, ['s', 'c'])
+  const { session } = world.open({ user: 'ann', isLocal: true })
   for (let step = 0; step < STEPS; step++) {
     if (random.chance(0.1)) limit(drawQuotas(random), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
@@ -52,7 +56,10 @@ function run(seed: number, seen: Set<string>): void {
     const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
     const pipeline = pipelineFrame(sender, [transaction], 300)
     sender.sequence += pipeline.topics.length
-    const effects = world.apply(pipeline, ...frames)
+    const { command, onOutcome } = consumers.draw()
+    const stamp = { session, epoch: session, seen: step, sequence: step + 1 }
+    const effects = world.apply(pipeline, ...frames, { kind: 'control', ...stamp, command })
+    for (const each of effects) if (each.type === 'outcome' && each.to.session === session) onOutcome(each.outcome.code)
     for (const frame of frames) kafka.learn(frame, effects)
     redis.learn(effects)
     redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])

@@ -1,4 +1,5 @@
 /** Short sequences of entries that lead to the states which random operations rarely reach (directed.ts). */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
@@ -7,6 +8,7 @@ import { storeDestination } from '../../../wire/model/stream.ts'
 import type { Model } from '../model/model.ts'
 import { isOpen, type ModelSession } from '../model/state.ts'
 import type { DirectedEntry } from '../support/beside-model.ts'
+import { joining } from '../support/consumer-group-scene.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { latestBoot } from './opening.ts'
 import { settingValues } from './settings.ts'
@@ -152,10 +154,10 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
-    reaches: /^a rejection by the quota for (bytes on disk|bindings|committed)/,
+    reaches: /^a rejection by the quota for (bytes on disk|bindings|committed|members)/,
     entries: [
       entry(function* (operator, model) {
-        const quotas = { diskBytes: 200, streamBindings: 1, committedOffsets: 0 }
+        const quotas = { diskBytes: 200, streamBindings: 1, committedOffsets: 0, groupMembers: 0 }
         const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'] }
         yield operator.control({ type: 'setUser', user: 'dan', rights, quotas })
         const { control, publish } = yield* newSender(model, 'dan')
@@ -164,6 +166,7 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
         yield publish(['paid', 'x.y', 'paid', 'paid', 'paid'])
         const offsets = [{ stream: 'paid', partition: 0, offset: 0, metadata: '' }]
         yield control({ type: 'commitOffsets', group: 'paid', member: '', generation: -1, offsets })
+        yield control(joining('m', { group: 'paid', isNew: true }))
       }),
     ],
   },
