@@ -25,6 +25,7 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   redisConsumers: 'Consumers of Redis groups',
   redisGaps: 'Gaps of deleted Redis entries',
   transactionBatches: 'Batches of open and aborted transactions',
+  groupMembers: 'Members of Kafka groups',
   committedOffsets: 'Committed offsets',
   producers: 'Kafka producers',
 }

@@ -56,6 +56,7 @@ const quotaFlags = {
   transactionBatches: ['--max-transaction-batches', 'maxTransactionBatches'],
   committedOffsets: ['--max-committed-offsets', 'maxCommittedOffsets'],
   producers: ['--max-producers', 'maxProducers'],
+  groupMembers: ['--max-group-members', 'maxGroupMembers'],
 } as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {

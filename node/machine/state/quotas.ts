@@ -36,6 +36,7 @@ const counters: { readonly [Q in Quota]: (state: State, user: string) => number 
   transactionBatches: ({ streamTotals }, user) => streamTotals.transactionSpansByCreator.of(user),
   committedOffsets: ({ protocols }, user) => protocols.usage.committedOffsets(user),
   producers: ({ protocols }, user) => protocols.usage.producers(user),
+  groupMembers: ({ protocols }, user) => protocols.usage.groupMembers(user),
 }
 
 export function usageOf(state: State, user: string): QuotaUsage {

@@ -867,7 +867,7 @@ export interface Protocols {
   /** How much a user has of each quota that concerns one protocol. */
   readonly usage: Readonly<
     Record<
-      'redisGroups' | 'redisConsumers' | 'redisPendingEntries' | 'committedOffsets' | 'producers',
+      'redisGroups' | 'redisConsumers' | 'redisPendingEntries' | 'committedOffsets' | 'producers' | 'groupMembers',
       (user: string) => number
     >
   >

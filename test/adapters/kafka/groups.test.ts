@@ -95,10 +95,6 @@ describe('the members of a group', () => {
     expect(await codeOf({}, 'sticky')).toBe(Code.inconsistentGroupProtocol)
     for (const bytes of [600_000, 1_500_000])
       expect(await codeOf({ metadata: Buffer.alloc(bytes) })).toBe(Code.messageTooLarge)
-    expect(await first.client.call('ConsumerGroupHeartbeat', { groupId })).toMatchObject({
-      errorCode: Code.unsupportedVersion,
-      errorMessage: expect.stringContaining('group.protocol=classic'),
-    })
     expect(await first.heartbeat()).toBe(0)
   })
 
@@ -165,7 +161,7 @@ it('Each group is listed by one node, and can be filtered by its state', async (
     const lists = await Promise.all(clients.map((client) => client.call('ListGroups', { statesFilter })))
     return lists.flatMap(({ groups }) => groups).filter((each) => each.groupId === groupId)
   }
-  const listed = [{ groupId, protocolType: 'consumer', groupState: 'Stable' }]
+  const listed = [{ groupId, protocolType: 'consumer', groupState: 'Stable', groupType: 'classic' }]
   expect([await list(), await list('stable'), await list('Empty')]).toEqual([listed, listed, []])
 })
 

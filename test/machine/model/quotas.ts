@@ -131,6 +131,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     ).length,
     delayedMessages: model.streams.flatMap(({ delayed }) => delayed).filter(({ message }) => message.payer === user)
       .length,
+    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => each.user === user).length,
     committedOffsets: sumOf(
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
     ),
