@@ -5,6 +5,7 @@
 
 import { MeshError } from '../wire/errors.ts'
 import { missingPermission, type Need } from '../wire/model/permissions.ts'
+import type { TransactionInfo } from '../wire/model/producer.ts'
 import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'
@@ -44,6 +45,10 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   consumerGroup: ['read group', 'configure group'],
   consumerGroups: ['read group', 'configure group'],
   isCommitting: ['read group'],
+  hasWritten: ['see stream'],
+  partitionProducers: ['read stream'],
+  transactions: ['observe'],
+  transaction: ['observe'],
   // A write such as HSET or SETNX depends on the present value. Commands that reply with it need `read` in the machine.
   describeKey: ['see'],
   keyNames: ['see'],
@@ -69,6 +74,9 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     },
     get keyCount() {
       return machine.redis.size
+    },
+    get transactionMsMax() {
+      return machine.producers.timeoutMsMax()
     },
     kindOf: queues.kindOf,
     exchangeSettings: routing.exchangeSettings,
@@ -115,11 +123,10 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
       check(member, name)
       return await load(name, ...args)
     }
-  const allowedAmong = async (member: ViewMember, names: Iterable<string>) => {
-    const allowed: string[] = []
-    await inSlices(systemClock, names, (name) => allows(member, name) && allowed.push(name))
-    return allowed
-  }
+  const allowedAmong = (member: ViewMember, names: Iterable<string>) =>
+    filterInSlices(names, (name) => allows(member, name))
+  const showsTransaction = (member: ViewMember, { name, user }: TransactionInfo) =>
+    gateway.session(id)?.user.name === user || allows(member, name)
   return {
     allows,
     may: (need, name) => gateway.session(id)?.may(need, name) === true,
@@ -162,6 +169,22 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     consumerGroup: lookup('consumerGroup', consumerGroups.get),
     consumerGroups: () => [...consumerGroups.all()].filter(({ name }) => allows('consumerGroups', name)),
     isCommitting: lookup('isCommitting', consumerGroups.isCommitting),
+    hasWritten: lookup('hasWritten', machine.producers.hasWritten),
+    partitionProducers: (test) =>
+      filterInSlices(
+        machine.producers.ofPartitions(),
+        ({ stream, partition }) => test(stream, partition) && allows('partitionProducers', stream),
+      ),
+    transactions: (test) =>
+      filterInSlices(machine.producers.transactions(), (each) => showsTransaction('transactions', each) && test(each)),
+    transaction: (wanted) => {
+      const found = machine.producers.transaction(wanted)
+      if (found === undefined || !showsTransaction('transaction', found)) return undefined
+      return {
+        ...found,
+        partitions: found.partitions.filter(([stream]) => allows('transaction', stream) || allows('partition', stream)),
+      }
+    },
     describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
     keyNames: async (test) => allowedAmong('keyNames', await runInSlices(systemClock, machine.redis.names(test))),
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),
@@ -171,4 +194,10 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     unread: lookup('unread', (name, group: string) => machine.redis.unread(name, group)),
     needsOf: (transaction) => machine.redis.needsOf(transaction).filter(({ name }) => allows('needsOf', name)),
   }
+}
+
+async function filterInSlices<Item>(items: Iterable<Item>, test: (item: Item) => boolean): Promise<Item[]> {
+  const kept: Item[] = []
+  await inSlices(systemClock, items, (item) => test(item) && kept.push(item))
+  return kept
 }

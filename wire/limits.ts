@@ -158,7 +158,7 @@ export const limits = {
    * Rows for idempotent producers: one for each producer, and one for each partition that a producer has written to.
    */
   producerRowsMax: 200_000,
-  /** Longest timeout of a producer's transaction, milliseconds. */
+  /** Longest timeout of a producer's transaction before machine version 6, milliseconds. */
   transactionMsMax: 15 * 60_000,
   /**
    * Rows of all Kafka transactions together. An open transaction has one row for each partition, each group, each

@@ -426,6 +426,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
+    name: 'Kafka delayed EndTxn accepted',
+    rule: "a request with the epoch of a producer's previous transaction does not end the next one",
+    edits: [
+      {
+        file: 'node/machine/kafka/commands/producers.js',
+        find: 'fields.epoch !== producer.epoch',
+        replace: 'fields.epoch < producer.epoch - 1',
+      },
+    ],
+    finder: { workload: 'kafka', nemesis: 'none', seconds: 10, seed: 1 },
+    anomalies: ['torn'],
+    quick: false,
+  },
+  {
     name: 'Kafka timeout reported as a refusal',
     rule: 'a write with an unknown outcome never gets an error that means that it is not written',
     edits: [

@@ -90,7 +90,7 @@ export async function readContents(stream: BackupStream, group: number): Promise
   if (!isKnown) return { ...described, hash, state: undefined }
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))
-  machine.leaveCluster(firstIndexAfter(described.info.index))
+  machine.leaveCluster(firstIndexAfter(described.info.index), described.membership.clusterId)
   // Verifies that the checkpoint from which the members of the new cluster will start can be read.
   const checkpoint = machine.checkpoint()
   readOrRefuse(name, () => {

@@ -37,6 +37,7 @@ import { definitionsOf } from './queries/definitions.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
 import type { State, Totals } from './state/state.ts'
+import { ProducersView } from './views/producers.ts'
 import { QueuesView } from './views/queues.ts'
 import { RoutingView } from './views/routing.ts'
 import { SchedulesView } from './views/schedules.ts'
@@ -60,6 +61,7 @@ export class Machine {
   readonly queues = new QueuesView(() => this.#state)
   readonly streams = new StreamsView(() => this.#state)
   readonly streamGroups = new StreamGroupsView(() => this.#state)
+  readonly producers = new ProducersView(() => this.#state)
   readonly consumerGroups = new ConsumerGroupsView(() => this.#state)
   readonly routing = new RoutingView(() => this.#state)
   readonly sessions = new SessionsView(() => this.#state)
@@ -256,9 +258,9 @@ export class Machine {
    * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions
    * end as if their clients had closed them, and the messages that they hold return to their queues. Detached
    * deliveries stay, and open transactions are aborted. `index` becomes the index of the state, and must be far enough
-   * above the present one.
+   * above the present one. `clusterId` is the id of the cluster that the state leaves.
    */
-  leaveCluster(index: number): void {
+  leaveCluster(index: number, clusterId = ''): void {
     const state = this.#state
     const first = index - ENTRIES_TO_LEAVE
     if (first <= state.appliedIndex) throw new InvariantError(`entry ${first} after entry ${state.appliedIndex}`)
@@ -282,6 +284,7 @@ export class Machine {
     state.boots.clear()
     state.endpoints.clear()
     for (const stream of state.streams.values()) stream.epoch = index
+    if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
     state.appliedIndex = index
   }

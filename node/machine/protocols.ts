@@ -6,16 +6,22 @@
 import { kafkaGroupSections } from './kafka/checkpoint/groups.ts'
 import { producerSections } from './kafka/checkpoint/producers.ts'
 import { joinGroup, leaveGroup, syncGroup } from './kafka/commands/members.ts'
-import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } from './kafka/commands/producers.ts'
+import {
+  abortTxn,
+  addPartitionsOrOffsetsToTxn,
+  endTxn,
+  initProducerId,
+  txnOffsetCommit,
+} from './kafka/commands/producers.ts'
 import { kafkaLags } from './kafka/lag.ts'
 import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
 import { expireProducers } from './kafka/rules/idempotence.ts'
 import { forgetOffsetsOf, offsetCommit, offsetDelete } from './kafka/rules/offsets.ts'
 import { applyHeartbeats, checkDeadlines, removeAllMembers } from './kafka/rules/rebalance.ts'
 import {
+  abortAndFence,
   forgetTransactionalIds,
   oldestTransactionMs,
-  raiseEpoch,
   releaseCommitted,
 } from './kafka/rules/transactions.ts'
 import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
@@ -31,6 +37,7 @@ import { State } from './state/state.ts'
 
 // Re-exports for the core: the protocols' frame handlers, the hooks that machine.ts and apply/ call, and read access.
 export { applyProduce } from './kafka/produce.ts'
+export { describeTransaction, hasWritten, partitionProducers, transactionsOf } from './kafka/producer-queries.ts'
 export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
 export { kafkaOf } from './kafka/state/kafka.ts'
@@ -47,6 +54,7 @@ export const protocolCommands = {
   initProducer: { apply: initProducerId, machineVersion: 5 },
   addToTransaction: { apply: addPartitionsOrOffsetsToTxn, machineVersion: 5 },
   commitInTransaction: { apply: txnOffsetCommit, machineVersion: 5 },
+  abortTransaction: { apply: abortTxn, machineVersion: 6 },
   endTransaction: { apply: endTxn, machineVersion: 5 },
   joinConsumerGroup: { apply: joinGroup, machineVersion: 5 },
   syncConsumerGroup: { apply: syncGroup, machineVersion: 5 },
@@ -65,7 +73,8 @@ export const protocolTimers = {
   // Kafka
   consumerGroup: (context, { group }) => checkDeadlines(context, group),
   producerExpiry: ({ state }, _due, most) => expireProducers(state, most),
-  transactionTimeout: (context, { producer }) => raiseEpoch(context, kafkaOf(context.state).producers.get(producer)!),
+  transactionTimeout: (context, { producer }) =>
+    abortAndFence(context, kafkaOf(context.state).producers.get(producer)!),
   committedRelease: (context, _due, most) => releaseCommitted(context, most),
   // Redis
   listExpiry: (context, { object }) => expireKey(context, object),

@@ -3,7 +3,7 @@
  * appended atomically to one partition of a stream. Batches exist since machine version 5. The frame's section, which
  * comes before the messages, is this header:
  *
- *     f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 1 if transactional
+ *     f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 flags
  *
  * All messages have the same topic, which is also the name of the stream. Of their attributes, only the key, the
  * priority and the deletion of a key count.
@@ -15,6 +15,10 @@
  *     f64 decoded bytes
  */
 import { limits } from '../limits.ts'
+
+/** Machine version 5 has only the first flag. */
+const Flag = { transactional: 1, addsPartition: 2, oldest: 4, later: 8 } as const
+const FLAGS_END = 16
 
 const FIELDS = 6
 export const BATCH_HEADER_BYTES = 8 * FIELDS
@@ -45,13 +49,22 @@ export interface BatchProducer {
   /** The sequence number of the first message. Sequences count separately for each producer, epoch and partition. */
   readonly sequence: number
   readonly isTransactional: boolean
+  /** Whether the batch adds its partition to the transaction, which it begins if none is open (KIP-890). */
+  readonly addsPartition?: boolean | undefined
+  /**
+   * Whether this is the oldest batch that the producer still tries to write to the partition, or a later one. Undefined
+   * if that is unknown. It matters only while the partition has no batch of the producer.
+   */
+  readonly order?: 'oldest' | 'later' | undefined
 }
 
 export function encodeBatchHeader({ partition, timestampMs, producer, stored }: BatchHeader): Uint8Array {
   const bytes = new Uint8Array(BATCH_HEADER_BYTES + (stored === undefined ? 0 : 8))
   const view = new DataView(bytes.buffer)
-  const { id = -1, epoch = 0, sequence = 0, isTransactional = false } = producer ?? {}
-  for (const [i, value] of [partition, timestampMs ?? -1, id, epoch, sequence, Number(isTransactional)].entries()) {
+  const { id = -1, epoch = 0, sequence = 0, isTransactional, addsPartition, order } = producer ?? {}
+  const flags =
+    (isTransactional ? Flag.transactional : 0) | (addsPartition ? Flag.addsPartition : 0) | (order ? Flag[order] : 0)
+  for (const [i, value] of [partition, timestampMs ?? -1, id, epoch, sequence, flags].entries()) {
     view.setFloat64(8 * i, value, true)
   }
   if (stored !== undefined) view.setFloat64(BATCH_HEADER_BYTES, stored.decodedBytes, true)
@@ -66,15 +79,21 @@ export function readBatchHeader(view: DataView, start: number, end: number, reco
   const length = records === undefined ? FIELDS : FIELDS + 1
   if (end - start !== 8 * length) return undefined
   const numbers = Array.from({ length }, (_, i) => view.getFloat64(start + 8 * i, true))
-  const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, isTransactional = 0, decodedBytes = 0] =
-    numbers
+  const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, flags = 0, decodedBytes = 0] = numbers
   const isInRange = numbers.every((value) => Number.isSafeInteger(value) && value >= -1 && !Object.is(value, -0))
   if (!isInRange || Math.min(partition, epoch, sequence) < 0 || sequence >= SEQUENCE_END) return undefined
   if (decodedBytes < 0 || decodedBytes > limits.messageBytesMax) return undefined
   return {
     partition,
     timestampMs: timestampMs < 0 ? undefined : timestampMs,
-    producer: id < 0 ? undefined : { id, epoch, sequence, isTransactional: isTransactional === 1 },
+    producer: id < 0 ? undefined : producerOf(id, epoch, sequence, flags < 0 || flags >= FLAGS_END ? 0 : flags),
     ...(records !== undefined && { stored: { count: records, decodedBytes } }),
   }
+}
+
+function producerOf(id: number, epoch: number, sequence: number, flags: number): BatchProducer {
+  const isTransactional = (flags & Flag.transactional) !== 0
+  const addsPartition = flags & Flag.addsPartition ? true : undefined
+  const order = flags & Flag.later ? 'later' : flags & Flag.oldest ? 'oldest' : undefined
+  return { id, epoch, sequence, isTransactional, addsPartition, order }
 }

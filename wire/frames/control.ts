@@ -296,7 +296,10 @@ export type ControlCommand =
       readonly offsets: readonly PartitionOffset[]
     } & MemberIdentity &
       NamedProducer)
-  | ({ readonly type: 'endTransaction'; readonly commit: boolean } & NamedProducer)
+  /** With `raisesEpoch`, the result is the { producer, epoch } for the next transaction. */
+  | ({ readonly type: 'endTransaction'; readonly commit: boolean; readonly raisesEpoch?: boolean } & NamedProducer)
+  /** Aborts the open transaction of any user's producer, as its timeout would. */
+  | ({ readonly type: 'abortTransaction' } & NamedProducer)
   | { readonly type: 'setRetention'; readonly stream: string; readonly retention: RetentionLimits }
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }

@@ -52,6 +52,7 @@ export const clusterLimits = {
     description: 'longest timeout of a Kafka transaction',
     unit: 'ms',
     fixed: () => limits.transactionMsMax,
+    byDefault: 60 * 60 * 1000,
     highest: 24 * 60 * 60 * 1000,
     memoryEach: 0,
   },

@@ -34,7 +34,7 @@ export const quotaNouns = {
   redisPendingEntries: 'pending entries of Redis groups',
   /** Committed offsets of the Kafka consumer groups that the user has created. */
   committedOffsets: 'committed offsets',
-  /** The user's Kafka producers, plus the partitions that each has written to. */
+  /** The user's Kafka producers, the partitions that each has written to, and the partitions, groups and offsets of their open transactions. */
   producers: 'Kafka producers and their partitions',
 } as const
 

@@ -194,6 +194,8 @@ export interface StreamCounts {
 export interface StreamMetadata {
   readonly name: string
   readonly id: number
+  /** The id of the cluster that created the stream, if it was restored from a backup. Otherwise empty. */
+  readonly origin: string
   readonly partitions: number
   readonly retention: RetentionLimits
   readonly isCompacted: boolean

@@ -38,6 +38,7 @@ export function checkKafka(history: readonly Event[], { concurrency }: Pick<Chec
     ...skips(log, required),
     ...(drained ? losses(log, required) : []),
     ...wrongOffsets(log, commits),
+    ...tornTransactions(log),
     ...denials(history, log),
   ]
   const counts = {
@@ -303,6 +304,15 @@ function wrongOffsets(log: Log, commits: readonly Commit[]): Anomaly[] {
     if (commit === undefined || offsetOf(commit) <= found) return []
     const what = `after a client had got the ${commit.by} of ${nameOf(commit.transaction)}`
     return anomaly(commit.by === 'record' ? 'halved' : 'stale', what, [commit.event])
+  })
+}
+
+/** `torn`: a node has accepted the EndTxn of a producer's previous transaction after the next one had begun. */
+function tornTransactions({ operations }: Log): Anomaly[] {
+  return operations.flatMap((operation) => {
+    if (fields(operation.end?.value ?? null).delayedEnd !== Code.none) return []
+    const message = `the delayed EndTxn of an earlier transaction was accepted during ${nameOf(operation)}`
+    return [{ type: 'torn', message, events: eventsOf(operation) }]
   })
 }
 

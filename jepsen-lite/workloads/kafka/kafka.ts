@@ -99,7 +99,10 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
       if (rng.chance(0.7)) return drawRead(rng, partition, groupOf(rng.below(concurrency)), `new-${slot}-${number}`)
       const end = rng.chance(0.65) ? 'commit' : rng.chance(0.8) ? 'abort' : 'abandon'
       const writes = writesOf(Array.from({ length: count }, () => rng.pick(PARTITIONS)))
-      return { f: end === 'commit' ? end : 'abort', value: { ...writes, group: groupOf(slot), offset: number, end } }
+      return {
+        f: end === 'commit' ? end : 'abort',
+        value: { ...writes, group: groupOf(slot), offset: number, end, hasDelayedEnd: number % 2 === 0 },
+      }
     },
     drain: (slot): Operation[] => [
       { f: 'drain', value: { node: slot, isCommitted: slot % 2 === 0 } },
@@ -149,7 +152,7 @@ class KafkaClient implements WorkloadClient {
     this.#consumer = new Consumer(this.#connections, context)
     this.#sharer = new Sharer(context)
     this.#idempotent = new Producer(this.#connections)
-    this.#transactional = new Producer(this.#connections, `producer-${context.slot}`)
+    this.#transactional = new Producer(this.#connections, `producer-${context.slot}`, context.slot % 2 === 0)
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
@@ -204,8 +207,8 @@ class KafkaClient implements WorkloadClient {
     if (!(await this.#transactional.prepare())) return NO_RESPONSE
     const found = await this.#consumer.committed(this.#connections.node, plan.group)
     if (found === undefined) return NO_RESPONSE
-    const { type, results } = await this.#transactional.transact(plan)
-    return this.#written(type, plan, results, { found })
+    const { type, results, ...more } = await this.#transactional.transact(plan)
+    return this.#written(type, plan, results, { found, ...more })
   }
 
   #written(type: Completion['type'], { batches }: Writes, results: readonly BatchResult[], more = {}): Completion {

@@ -13,6 +13,8 @@ const PRODUCE_TIMEOUT_MS = 1_500
 const TRANSACTION_TIMEOUT_MS = 5_000
 /** A coordinator's errors after which a request is sent again. It may have taken effect. */
 const RETRIABLE: readonly number[] = [Code.requestTimedOut, Code.coordinatorLoading, Code.coordinatorNotAvailable]
+/** The versions with which each transaction has an epoch of its own (KIP-890). */
+const EPOCH_VERSIONS = { Produce: 12, TxnOffsetCommit: 5, EndTxn: 5 } as const
 
 export interface Writes {
   readonly batches: readonly Batch[]
@@ -28,12 +30,19 @@ export interface TransactionPlan extends Writes {
   readonly offset: number
   /** `abandon` leaves the transaction to its timeout, or to the next producer with its id. */
   readonly end: 'commit' | 'abort' | 'abandon'
+  /** A copy of the previous transaction's EndTxn arrives after the first batch, as if the network had delayed it. */
+  readonly hasDelayedEnd?: boolean
+}
+
+interface Progress {
+  readonly results: BatchResult[]
+  /** The error code with which a node has answered the delayed EndTxn. */
+  delayedEnd?: number
 }
 
 /** `type` says whether the transaction has ended as planned. */
-export interface TransactionResult {
+export interface TransactionResult extends Progress {
   readonly type: 'ok' | 'fail' | 'info'
-  readonly results: BatchResult[]
 }
 
 /** One attempt without a producer id, since a second one could store the batch twice. */
@@ -49,10 +58,15 @@ export class Producer {
   readonly #sequences = new Map<string, number>()
   #identity: TestProducer | undefined
   #deadlineMs = 0
+  readonly #wantsEpochs: boolean
   /** A request of this epoch may still be on its way. */
   #hasUnanswered = false
+  /** Set if the producer uses KIP-890. Only then is it safe from a delayed EndTxn. */
+  #versions: typeof EPOCH_VERSIONS | undefined
+  #lastEnd: (TestProducer & { readonly committed: boolean }) | undefined
 
-  constructor(connections: Connections, transactionalId?: string) {
+  constructor(connections: Connections, transactionalId?: string, raisesEpochs = false) {
+    this.#wantsEpochs = raisesEpochs
     this.#connections = connections
     this.#transactionalId = transactionalId
   }
@@ -63,6 +77,7 @@ export class Producer {
     if (this.#identity !== undefined) return true
     const transactionalId = this.#transactionalId
     await this.#coordinate(async (client) => {
+      if (this.#wantsEpochs && (await hasEpochs(client))) this.#versions = EPOCH_VERSIONS
       const request = { transactionalId: transactionalId ?? null, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
       const { errorCode, producerId, producerEpoch } = await client.call('InitProducerId', request)
       if (errorCode === 0) this.#identity = { producerId, producerEpoch, ...(transactionalId && { transactionalId }) }
@@ -79,7 +94,7 @@ export class Producer {
     const all = batches.map((batch) => {
       const sequence = this.#sequences.get(batch.partition) ?? 0
       this.#sequences.set(batch.partition, sequence + batch.ids.length)
-      return new Sending(batch, { producer: this.#identity!, sequence })
+      return new Sending(batch, { producer: this.#identity!, sequence, version: this.#versions?.Produce })
     })
     const unconfirmed = () => all.filter(({ result }) => outcomeOf(result) !== 'ok')
     let attempts = 0
@@ -95,45 +110,65 @@ export class Producer {
 
   async transact(plan: TransactionPlan): Promise<TransactionResult> {
     const identity = this.#identity as Required<TestProducer>
-    const results: BatchResult[] = plan.batches.map(() => ({ codes: [], offsets: [] }))
-    let type: TransactionResult['type'] = (await this.#fill(identity, plan, results)) ? 'ok' : 'fail'
+    const progress: Progress = { results: plan.batches.map(() => ({ codes: [], offsets: [] })) }
+    let type: TransactionResult['type'] = (await this.#fill(identity, plan, progress)) ? 'ok' : 'fail'
     if (type === 'ok' && plan.end !== 'abandon') {
       const request = { ...identity, committed: plan.end === 'commit' }
-      type = await this.#coordinate(async (client) => (await client.call('EndTxn', request)).errorCode)
+      type = await this.#coordinate(async (client) => {
+        const { errorCode, producerId, producerEpoch } = await client.call('EndTxn', request, this.#versions?.EndTxn)
+        if (errorCode !== 0 || this.#versions === undefined) return errorCode
+        this.#identity = { ...identity, producerId, producerEpoch }
+        this.#lastEnd = request
+        this.#sequences.clear()
+        this.#hasUnanswered = false
+        return errorCode
+      })
     }
-    // A delayed request would count for the next transaction of the same epoch, as in Kafka (KAFKA-17754).
+    // Without KIP-890, a delayed request would count for the next transaction, as in Kafka (KAFKA-17754).
     if (type !== 'ok' || plan.end === 'abandon' || this.#hasUnanswered) this.#identity = undefined
-    return { type, results }
+    return { type, ...progress }
   }
 
   /** Resolves with true if the transaction has all its records and its offset. */
-  async #fill(identity: Required<TestProducer>, plan: TransactionPlan, results: BatchResult[]): Promise<boolean> {
+  async #fill(identity: Required<TestProducer>, plan: TransactionPlan, progress: Progress): Promise<boolean> {
     const succeeds = async (request: (client: WireClient) => Promise<number>) =>
       (await this.#coordinate(request)) === 'ok'
     for (const [i, batch] of plan.batches.entries()) {
       const { topic: name, partition } = topicOf(batch.partition)
-      const isAdded = await succeeds(async (client) => {
-        const { resultsByTopicV3AndBelow } = await client.call('AddPartitionsToTxn', {
-          v3AndBelowTransactionalId: identity.transactionalId,
-          v3AndBelowProducerId: identity.producerId,
-          v3AndBelowProducerEpoch: identity.producerEpoch,
-          v3AndBelowTopics: [{ name, partitions: [partition] }],
-        })
-        return resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!.partitionErrorCode
-      })
+      const isAdded =
+        this.#versions !== undefined ||
+        (await succeeds(async (client) => {
+          const { resultsByTopicV3AndBelow } = await client.call('AddPartitionsToTxn', {
+            v3AndBelowTransactionalId: identity.transactionalId,
+            v3AndBelowProducerId: identity.producerId,
+            v3AndBelowProducerEpoch: identity.producerEpoch,
+            v3AndBelowTopics: [{ name, partitions: [partition] }],
+          })
+          return resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!.partitionErrorCode
+        }))
       if (!isAdded) return false
-      results[i] = (await this.produce({ ...plan, batches: [batch] }))[0]!
+      progress.results[i] = (await this.produce({ ...plan, batches: [batch] }))[0]!
       if (this.#identity === undefined) return false
+      if (i > 0 || !plan.hasDelayedEnd || this.#lastEnd === undefined) continue
+      const answer = await this.#connections.at(this.#connections.node + 1, (client) =>
+        client.call('EndTxn', this.#lastEnd!, EPOCH_VERSIONS.EndTxn),
+      )
+      if (typeof answer !== 'string') progress.delayedEnd = answer.errorCode
     }
     const ids = { ...identity, groupId: plan.group }
     const partitions = [{ partitionIndex: OFFSETS_OF.partition, committedOffset: plan.offset }]
     return (
-      (await succeeds(async (client) => (await client.call('AddOffsetsToTxn', ids)).errorCode)) &&
+      (this.#versions !== undefined ||
+        (await succeeds(async (client) => (await client.call('AddOffsetsToTxn', ids)).errorCode))) &&
       (await succeeds(async (client) => {
-        const { topics } = await client.call('TxnOffsetCommit', {
-          ...ids,
-          topics: [{ name: OFFSETS_OF.topic, partitions }],
-        })
+        const { topics } = await client.call(
+          'TxnOffsetCommit',
+          {
+            ...ids,
+            topics: [{ name: OFFSETS_OF.topic, partitions }],
+          },
+          this.#versions?.TxnOffsetCommit,
+        )
         return topics[0]!.partitions[0]!.errorCode
       }))
     )
@@ -154,11 +189,16 @@ export class Producer {
   }
 }
 
+/** A cluster has no KIP-890 while it has nodes of an older release. */
+async function hasEpochs(client: WireClient): Promise<boolean> {
+  return (await client.call('ApiVersions', {})).finalizedFeatures.some(({ name }) => name === 'transaction.version')
+}
+
 /** A batch, and the responses to its attempts. */
 class Sending {
   readonly result: BatchResult = { codes: [], offsets: [] }
   readonly #batch: Batch
-  readonly #options: { readonly producer?: TestProducer; readonly sequence?: number }
+  readonly #options: { readonly producer?: TestProducer; readonly sequence?: number; readonly version?: number }
 
   constructor(batch: Batch, options = {}) {
     this.#batch = batch

@@ -49,6 +49,9 @@ export function encodeRequest<Name extends ApiName>(
   return out.written
 }
 
+/** Versions that have neither topic ids nor KIP-890, and that release 0.3.0 offers too. */
+const CLASSIC_VERSIONS: Partial<Record<ApiName, number>> = { Fetch: 12, Produce: 9, EndTxn: 3, TxnOffsetCommit: 3 }
+
 export class WireClient {
   readonly socket: Socket
   readonly closed: Promise<void>
@@ -73,8 +76,12 @@ export class WireClient {
     return new WireClient(socket)
   }
 
-  /** Uses the highest version by default. */
-  async call<Name extends ApiName>(name: Name, body: Deep<Request<Name>>, version: number = apis[name].to) {
+  /** By default it uses the version in `CLASSIC_VERSIONS`, or else the highest. */
+  async call<Name extends ApiName>(
+    name: Name,
+    body: Deep<Request<Name>>,
+    version: number = CLASSIC_VERSIONS[name] ?? apis[name].to,
+  ) {
     const id = ++this.#ids
     const from = new ByteReader(await this.exchange(encodeRequest(name, body, version, id)))
     const reader = new StructureReader(from, layoutOf(name, version))
@@ -112,12 +119,12 @@ export class WireClient {
   async produce(
     name: string,
     records: Buffer | readonly TestRecord[],
-    { partition: index = 0, timeoutMs = 30_000, ...options }: ProduceOptions = {},
+    { partition: index = 0, timeoutMs = 30_000, version, ...options }: ProduceOptions = {},
   ) {
     const partitionData = [{ index, records: Buffer.isBuffer(records) ? records : batchOf(records, options) }]
     const transactionalId = options.producer?.transactionalId ?? null
     const request = { transactionalId, acks: -1, timeoutMs, topicData: [{ name, partitionData }] }
-    return (await this.call('Produce', request)).responses[0]!.partitionResponses[0]!
+    return (await this.call('Produce', request, version)).responses[0]!.partitionResponses[0]!
   }
 
   async fetch(
@@ -188,6 +195,7 @@ export const GZIP: BatchOptions = { codec: 1, compress: (records) => gzipSync(re
 export interface ProduceOptions extends BatchOptions {
   readonly partition?: number
   readonly timeoutMs?: number
+  readonly version?: number | undefined
 }
 
 export function batchOf(

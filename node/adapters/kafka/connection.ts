@@ -16,6 +16,7 @@ import { type DecodedRequest, decodeRequest, encodeResponse } from './codec/mess
 import { apis } from './codec/specification.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'
 import { Code, ProtocolError } from './errors.ts'
+import { featuresOf } from './features.ts'
 import { apiKeys, handlers } from './handlers.ts'
 import { ConnectionLogin } from './login.ts'
 import type { Handler, RequestContext, Services } from './request-context.ts'
@@ -205,7 +206,7 @@ export class KafkaConnection {
   ): Promise<Response<ApiName> | undefined> {
     if (name === 'ApiVersions') {
       this.#clientSoftware = (body as Request<'ApiVersions'>).clientSoftwareName ?? ''
-      return { apiKeys }
+      return { apiKeys, ...featuresOf(this.#services.host.publicFacts.version, version) }
     }
     if (name === 'SaslHandshake') return this.#login.handshake(body as Request<'SaslHandshake'>, version)
     if (name === 'SaslAuthenticate')

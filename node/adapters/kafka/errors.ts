@@ -60,8 +60,11 @@ export const Code = {
   invalidRecord: 87,
   unstableOffsetCommit: 88,
   producerFenced: 90,
+  invalidUpdateVersion: 95,
   unknownTopicId: 100,
+  transactionalIdNotFound: 105,
   mismatchedEndpointType: 114,
+  invalidRegularExpression: 128,
 } as const
 export type Code = (typeof Code)[keyof typeof Code]
 

@@ -3,16 +3,24 @@
 import { createAcls, deleteAcls, describeAcls } from './acls/administration.ts'
 import { apis } from './codec/specification.ts'
 import type { ApiName, Response } from './codec/types.ts'
+import { updateFeatures } from './features.ts'
 import { deleteGroups, describeGroups, listGroups } from './groups/administration.ts'
 import { consumerGroupHeartbeat, heartbeat, joinGroup, leaveGroup, syncGroup } from './groups/members.ts'
 import { offsetCommit, offsetDelete, offsetFetch } from './groups/offsets.ts'
 import { fetch } from './partitions/fetch.ts'
 import { listOffsets } from './partitions/list-offsets.ts'
+import { describeLogDirs } from './partitions/log-dirs.ts'
 import { produce } from './partitions/produce.ts'
 import type { Handler } from './request-context.ts'
 import { createPartitions, createTopics, deleteRecords, deleteTopics } from './topics/administration.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './topics/configs.ts'
 import { describeCluster, findCoordinator, metadata } from './topics/metadata.ts'
+import {
+  describeProducers,
+  describeTransactions,
+  listTransactions,
+  writeTxnMarkers,
+} from './transaction-administration.ts'
 import { addOffsetsToTxn, addPartitionsToTxn, endTxn, initProducerId, txnOffsetCommit } from './transactions.ts'
 
 export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
@@ -45,6 +53,12 @@ export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   AddOffsetsToTxn: addOffsetsToTxn,
   TxnOffsetCommit: txnOffsetCommit,
   EndTxn: endTxn,
+  WriteTxnMarkers: writeTxnMarkers,
+  DescribeProducers: describeProducers,
+  DescribeTransactions: describeTransactions,
+  ListTransactions: listTransactions,
+  DescribeLogDirs: describeLogDirs,
+  UpdateFeatures: updateFeatures,
   DescribeAcls: describeAcls,
   CreateAcls: createAcls,
   DeleteAcls: deleteAcls,

@@ -28,6 +28,7 @@ const actions: Partial<Record<ApiName, string>> = {
   CreatePartitions: 'growStream',
   DeleteTopics: 'deleteStream',
   DeleteRecords: 'trimStream',
+  WriteTxnMarkers: 'abortTransaction',
   AlterConfigs: 'configureStream',
   IncrementalAlterConfigs: 'configureStream',
   DeleteGroups: 'deleteConsumerGroup',

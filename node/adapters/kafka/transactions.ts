@@ -9,11 +9,14 @@ import type { Handler, RequestContext } from './request-context.ts'
 import { commandParts } from './slices.ts'
 import { mayProduce } from './topics/names.ts'
 
+/** From this version on, EndTxn raises the epoch, and TxnOffsetCommit adds its group to the transaction (KIP-890). */
+const EPOCHS_FROM_VERSION = 5
+
 /**
  * Returns the Kafka error codes for a request about a transaction. A fenced producer gets PRODUCER_FENCED from the
  * request version `fencedFrom` on, and INVALID_PRODUCER_EPOCH in older versions.
  */
-function translationFor({ version }: RequestContext, fencedFrom: number): Translation {
+export function translationFor({ version }: RequestContext, fencedFrom: number): Translation {
   return {
     Fenced: version >= fencedFrom ? Code.producerFenced : Code.invalidProducerEpoch,
     UnknownProducer: Code.invalidProducerIdMapping,
@@ -83,14 +86,28 @@ export const addOffsetsToTxn: Handler<'AddOffsetsToTxn'> = async (request, conte
 }
 
 export const txnOffsetCommit: Handler<'TxnOffsetCommit'> = (request, context) =>
-  commit(request, context, { ...commitErrors, ...translationFor(context, Number.POSITIVE_INFINITY) }, (offsets) =>
-    send(context, { type: 'commitInTransaction', ...producerOf(request), ...offsets }),
+  commit(
+    request,
+    context,
+    { ...commitErrors, ...translationFor(context, Number.POSITIVE_INFINITY) },
+    async (offsets) => {
+      const producer = producerOf(request)
+      if (context.version >= EPOCHS_FROM_VERSION)
+        await send(context, { type: 'addToTransaction', ...producer, group: offsets.group })
+      await send(context, { type: 'commitInTransaction', ...producer, ...offsets })
+    },
   )
 
 export const endTxn: Handler<'EndTxn'> = async (request, context) => {
   const end = async () => {
     try {
-      await context.raw.command({ type: 'endTransaction', ...producerOf(request), commit: request.committed })
+      const { producer, epoch } = await context.raw.command({
+        type: 'endTransaction',
+        ...producerOf(request),
+        commit: request.committed,
+        ...(context.version >= EPOCHS_FROM_VERSION && { raisesEpoch: true }),
+      })
+      return { producerId: producer as number | undefined, producerEpoch: epoch as number | undefined }
     } catch (error) {
       // Log the reason, because the response has no field that could tell the client which limit it has hit.
       if (error instanceof MeshError && error.code === 'LimitExceeded') {
@@ -99,5 +116,5 @@ export const endTxn: Handler<'EndTxn'> = async (request, context) => {
       throw error
     }
   }
-  return { errorCode: await codeOf(end, translationFor(context, 2)) }
+  return await attempt(end, translationFor(context, 2))
 }

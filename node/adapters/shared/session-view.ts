@@ -7,6 +7,7 @@ import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/fra
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Need as PermissionNeed } from '../../../wire/model/permissions.ts'
+import type { PartitionProducer, TransactionDetails, TransactionInfo } from '../../../wire/model/producer.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats, QueueInfo } from '../../../wire/model/queue-stats.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
@@ -41,6 +42,8 @@ export interface PublicFacts {
   readonly prefixes: ReadonlySet<string>
   /** An upper bound of the number of Redis's keys. */
   readonly keyCount: number
+  /** The cluster's limit on the timeout of a Kafka transaction. */
+  readonly transactionMsMax: number
   /** Whether a queue or a stream has this name. */
   kindOf(name: string): 'queue' | 'stream' | undefined
   exchangeSettings(name: string): ExchangeSettings | undefined
@@ -101,6 +104,7 @@ export interface SessionView {
   ):
     | {
         readonly streamId: number
+        readonly bytes: number
         readonly offsets: PartitionOffsets
         readonly newestValueOffset: number | undefined
         readonly acceptsStoredBatches: boolean
@@ -133,6 +137,15 @@ export interface SessionView {
   consumerGroups(): KafkaGroupView[]
   /** Whether an open Kafka transaction is about to commit an offset of the group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean | undefined
+
+  /** Whether the cluster remembers a batch of this Kafka producer in the partition. */
+  hasWritten(stream: string, partition: number, producer: number): boolean | undefined
+  /** The Kafka producers of the partitions that pass the test. */
+  partitionProducers(test: (stream: string, partition: number) => boolean): Promise<PartitionProducer[]>
+  /** The transactional ids that pass the test. Those of the session's own user need no permission. */
+  transactions(test: (transaction: TransactionInfo) => boolean): Promise<TransactionInfo[]>
+  /** Looks up a transactional id or a producer id. Without `observe`, it leaves out the partitions that the session may not see. */
+  transaction(id: string | number): TransactionDetails | undefined
 
   describeKey(name: string): KeyDescription | undefined
   /** The names of Redis's keys that pass the test. */

@@ -42,6 +42,13 @@ const firstVersions = {
   hasFinePermissions: 6,
   /** A Kafka producer id needs `manage`, or `write` for some name. */
   checksProducerIds: 6,
+  /**
+   * The end of a Kafka transaction may raise its producer's epoch, and a batch may add its partition to the transaction
+   * (ADR 52). A batch may also say whether it is the oldest one that its producer still tries to write.
+   */
+  hasTransactionEpochs: 6,
+  /** A restored stream remembers the cluster that created it, from which its Kafka topic id is derived. */
+  keepsTopicIds: 6,
   /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */
   hasQuotas: 5,
   /** A user may have access keys. */

@@ -133,6 +133,7 @@ const needs: Readonly<Record<ControlCommand['type'], Check>> = {
   addToTransaction: nothing,
   commitInTransaction: nothing,
   endTransaction: nothing,
+  abortTransaction: (state, session) => deny(state, session, 'manage'),
   deleteStream: (state, session, { stream }) => denyDeletion(state, session, 'delete stream', stream),
   // Reading includes the use of groups. So a reader may create a group, and change one that it has created.
   declareGroup: (state, session, fields) => {

@@ -3,7 +3,7 @@
  * validated and stored as a whole, and has one outcome: its first offset. The batch goes to the partition that it
  * names, and also to all queues and other streams that are bound to its topic.
  */
-import type { BatchHeader } from '../../../wire/frames/batch.ts'
+import type { BatchHeader, BatchProducer } from '../../../wire/frames/batch.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
@@ -26,7 +26,7 @@ import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
-import { countHeldRange, transactionRowsRejection } from './rules/transactions.ts'
+import { countHeldRange, extendTransaction, transactionRowsRejection } from './rules/transactions.ts'
 import { kafkaOf } from './state/kafka.ts'
 import { partitionKey, type RememberedBatch } from './state/producers.ts'
 
@@ -57,7 +57,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const { state } = context
   const { sequences: count, batch } = frame
   if (batch === undefined || !frame.hasOneTopic) return { code: 'Validation', message: 'the batch is malformed' }
-  const { producer, timestampMs } = batch
+  const { timestampMs } = batch
+  const producer = batch.producer && producerByRules(state, batch.producer)
   const topic = frame.topic(0)
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
@@ -82,12 +83,16 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const ranges = batch.stored
     ? [storedBatchRange(context, frame, batch.stored)]
     : rangesOf(context, frame, 0, count, isOneByOne)
-  const transaction = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)!.transaction : undefined
+  const owner = producer?.isTransactional ? kafkaOf(state).producers.get(producer.id)! : undefined
+  const isAdded = owner !== undefined && !owner.transaction?.partitions.has(target.key)
+  const rows = (isStored(others) ? ranges.length : 0) + Number(isAdded)
   const rejection =
     capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
-    (transaction && transactionCapacityRejection(state, stream, others, count, ranges.length))
+    (owner && transactionCapacityRejection(state, stream, others, count, rows)) ??
+    (isAdded ? extendTransaction(state, owner, [target.key]) : undefined)
   if (rejection !== undefined) return rejection
 
+  const transaction = owner?.transaction
   clearKeyTtl(state, stream)
   addDefaultBinding(state, session, stream, Protocol.kafka)
   const partition = stream.partitions[batch.partition]!
@@ -112,6 +117,12 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored
+}
+
+/** Machine version 5 treats a batch with a later flag as one without any flag. */
+function producerByRules({ rules }: State, producer: BatchProducer): BatchProducer {
+  if (rules.hasTransactionEpochs || !(producer.addsPartition || producer.order)) return producer
+  return { id: producer.id, epoch: producer.epoch, sequence: producer.sequence, isTransactional: false }
 }
 
 function streamOf(state: State, session: Session, name: string, { partition }: BatchHeader): Stream | Rejection {
@@ -188,7 +199,7 @@ function transactionCapacityRejection(
   { name, maxKeys }: Stream,
   others: Route,
   count: number,
-  ranges: number,
+  rows: number,
 ): Rejection | undefined {
   const { queues } = others
   if (maxKeys > 0)
@@ -201,8 +212,7 @@ function transactionCapacityRejection(
   if (openSpans >= limits.openBatchesMax) {
     return { code: 'LimitExceeded', message: `the open transactions have ${limits.openBatchesMax} batches already` }
   }
-  if (openSpans + abortedSpans < limits.abortedBatchesMax)
-    return transactionRowsRejection(state, isStored(others) ? ranges : 0)
+  if (openSpans + abortedSpans < limits.abortedBatchesMax) return transactionRowsRejection(state, rows)
   const most = `${limits.abortedBatchesMax} batches of aborted transactions`
   return { code: 'LimitExceeded', message: `the streams hold ${most}; delete their older messages` }
 }

@@ -26,6 +26,11 @@ export class PartitionView {
     return this.#stream.id
   }
 
+  /** The size of the stored messages. */
+  get bytes(): number {
+    return (this.#partition.compacted ?? this.#partition).bytes
+  }
+
   /** Whether a stored batch for the partition would be accepted in the present state. */
   get acceptsStoredBatches(): boolean {
     const routed = findRoute(this.#state, this.#stream.name)

@@ -636,6 +636,8 @@ export class Stream {
    * stream's creation, and changes with each restore, since offsets are then used again for other messages.
    */
   epoch = 0
+  /** The id of the cluster that created the stream, if it was restored from a backup. Otherwise empty. */
+  origin = ''
   /** The declared retention. `effectiveRetention` is the one that removes messages. */
   retention: Retention
   /** RabbitMQ's policies that apply to the stream. Undefined for most streams. */

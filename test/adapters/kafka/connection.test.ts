@@ -24,7 +24,7 @@ describe('a connection', () => {
     const response = await client.exchange(encodeRequest('ApiVersions', {}, 5))
     const [errorCode, count, key] = [response.readInt16BE(4), response.readInt32BE(6), response.readInt16BE(10)]
     expect([errorCode, count, key]).toEqual([Code.unsupportedVersion, 1, apis.ApiVersions.key])
-    expect((await client.call('ApiVersions', {})).apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 9 })
+    expect((await client.call('ApiVersions', {})).apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 12 })
   })
 
   it('answers every offered version of every request', async () => {

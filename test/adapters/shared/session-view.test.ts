@@ -8,6 +8,7 @@ import { adapters } from '../../../node/adapters/list.ts'
 import type { Adapter, AdapterHost } from '../../../node/adapters/shared/adapter.ts'
 import type { ReplicaBinding, SessionView, ViewMember } from '../../../node/adapters/shared/session-view.ts'
 import { Node } from '../../../node/server.ts'
+import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { StreamCursor } from '../../../wire/model/stream.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -82,6 +83,14 @@ beforeAll(async () => {
   await Promise.all(Array.from({ length: 200 }, () => root.stream('shop.events').append('t', 'x'.repeat(1000))))
   const offsets = [{ stream: 'shop.events', partition: 0, offset: 1, metadata: '' }]
   await raw.command({ type: 'commitOffsets', group: 'shop.group', member: '', generation: -1, offsets })
+  await raw.command({ type: 'initProducer', name: 'shop.sink', timeoutMs: 1000 })
+  const batch = new PublishFrameBuilder({
+    partition: 0,
+    timestampMs: 0,
+    producer: { id: 1, epoch: 0, sequence: 0, isTransactional: false },
+  })
+  batch.add('shop.wide', Uint8Array.of(0, 1))
+  await raw.sendBatch(batch, 60_000)
   const writer = new Redis({ host: '127.0.0.1', port: node.adapterPorts.redis!, password: 'master' })
   await writer.xgroup('CREATE', 'shop.events', 'readers', '0')
   writer.disconnect()
@@ -150,6 +159,10 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   consumerGroup: (view) => view.consumerGroup('shop.group') !== undefined,
   consumerGroups: (view) => view.consumerGroups().length > 0,
   isCommitting: (view) => view.isCommitting('shop.group', 'shop.events', 0) !== undefined,
+  hasWritten: (view) => view.hasWritten('shop.wide', 0, 1) === true,
+  partitionProducers: async (view) => (await view.partitionProducers(() => true)).length > 0,
+  transactions: async (view) => (await view.transactions(() => true)).length > 0,
+  transaction: (view) => view.transaction('shop.sink') !== undefined,
   describeKey: (view) => view.describeKey('shop.events') !== undefined,
   keyNames: async (view) => (await view.keyNames(() => true)).includes('shop.events'),
   whyUnusable: (view) => view.whyUnusable('shop.wide') !== undefined,
@@ -163,9 +176,10 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
 
 const SEEING: UserName[] = ['queues', 'read', 'write', 'configure']
 const READING =
-  /^(isEmpty|needsRenewal|streamInfo|read|watchStream|\w+Timestamp|isCommitting|poppable|nextPopped|unread)/
+  /^(isEmpty|needsRenewal|streamInfo|read|watchStream|\w+Timestamp|isCommitting|partitionProducers|poppable|nextPopped|unread)/
 
 function servedBy(member: ViewMember): UserName[] {
+  if (member.startsWith('transaction')) return ['operator']
   if (member === 'targetProtocol') return ['write', 'publish']
   if (member.startsWith('consumerGroup')) return ['queues', 'read', 'configure']
   if (/^(exchange|bindings)/.test(member)) return [...SEEING, 'publish']

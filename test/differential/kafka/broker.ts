@@ -88,6 +88,7 @@ function settingsOf(port: number, controllerPort: number, folder: string): Recor
     'transaction.state.log.num.partitions': 1,
     'transaction.state.log.replication.factor': 1,
     'transaction.state.log.min.isr': 1,
+    'transaction.max.timeout.ms': 3_600_000,
     'group.initial.rebalance.delay.ms': 0,
     'group.coordinator.append.linger.ms': 0,
     // A busy machine must not fence the broker, and no timer may remove records.

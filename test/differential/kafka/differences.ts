@@ -76,16 +76,6 @@ export const differences: readonly Difference[] = [
     },
   },
   {
-    title: 'A new producer must begin each partition with the sequence 0',
-    excludes: (step, kafka) => {
-      const { producer = '', place, sequence } = produce.argsOf(step) ?? {}
-      const batches = kafka.producers.get(producer)?.batches
-      return (
-        sequence === 'gap' && batches !== undefined && ![...batches.keys()].some((key) => key.endsWith(` ${place}`))
-      )
-    },
-  },
-  {
     title: 'A group exists only from its first member or committed offset on',
     explains: async ({ step, kafka, meshmq }, side) => {
       if (step.api === 'DeleteGroups') return kafka === Code.none && meshmq === Code.groupIdNotFound

@@ -5,6 +5,7 @@ import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 import { deleteRecords, fetch, listOffsets } from './partitions.ts'
 import { produce } from './produce.ts'
 import { drawPlace, rarely, type Step, some } from './step.ts'
+import { describeLogDirs, describeProducers, describeTransaction, listTransactions } from './tools.ts'
 import {
   alterConfigs,
   changeConfigs,
@@ -33,11 +34,13 @@ const valid = { epoch: undefined, wrongId: undefined }
 const writeInTransaction: Draw = (random) => {
   const [producer, place] = [random.pick(TRANSACTIONAL), drawPlace(random)]
   const batches = some(random, 2, () => produce(random, { producer, place }))
+  if (producer === 'txn890') return batches
   return [addPartitions(random, { ...valid, producer, places: [place] }), ...batches]
 }
 
 const offsetsInTransaction: Draw = (random) => {
   const producer = random.pick(TRANSACTIONAL)
+  if (producer === 'txn890') return commitInTransaction(random, { producer })
   return [addOffsets(random, { ...valid, producer }), commitInTransaction(random, { producer })]
 }
 
@@ -78,6 +81,7 @@ const themes: readonly (readonly Draw[])[] = [
     ...[writeInTransaction, writeInTransaction, writeInTransaction, endTransaction, endTransaction, endTransaction],
     ...[initProducer, addPartitions, addOffsets, offsetsInTransaction, commitInTransaction, produce],
     ...[fetch, fetch, listOffsets, fetchOffsets],
+    ...[describeTransaction, listTransactions, describeProducers, describeLogDirs],
   ],
   [
     ...[

@@ -9,6 +9,7 @@ import { compare, showMismatch, showSequence, shrink } from './compare.ts'
 import { differences } from './differences.ts'
 import { drawSteps } from './draw.ts'
 import { Side } from './side.ts'
+import { surveyBroker } from './tools.ts'
 import { surveyConfigs } from './topics.ts'
 
 let kafka: Kafka
@@ -34,6 +35,15 @@ it('topic configs have the names, types, defaults and ranges that they have in K
   await Promise.all(sides.map((side) => side.close()))
   // meshmq syncs every record.
   expect(found).toEqual({ ...expected, 'flush.messages': '5 1' })
+})
+
+it("a broker's configs and features have the names, types and values that they have in Kafka", async () => {
+  const sides = [kafka, { port: portOf(mesh) }].map((broker) => new Side(broker, '', 0))
+  const [expected, found] = await Promise.all(sides.map(surveyBroker))
+  await Promise.all(sides.map((side) => side.close()))
+  const differing = Object.keys(found!).filter((name) => !name.endsWith('.id') && found![name] !== expected![name])
+  // meshmq has three nodes here, and Kafka gives its default retention in hours.
+  expect(differing).toEqual(['default.replication.factor', 'log.retention.ms'])
 })
 
 it.concurrent.for(seeds(200))('meshmq answers as Kafka does, seed %i', { timeout: 900_000 }, async (seed) => {

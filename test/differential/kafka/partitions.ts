@@ -1,6 +1,7 @@
 /** Steps that read and shorten partitions. */
 
 import { type FetchedRecord, openBatches } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { NO_UUID } from '../../../node/adapters/kafka/codec/types.ts'
 import type { Side } from './side.ts'
 import { byPlace, byTopic, drawPlace, kind, placeOf, rarely, some } from './step.ts'
 
@@ -49,8 +50,9 @@ export async function readPartition(side: Side, read: Read, version?: number) {
   const earliest = await earliestOf(side, place)
   let position = offset === 'first' ? earliest : offset
   const records: [offset: number, ...fields: unknown[]][] = []
+  const topicId = (version ?? 0) >= 13 ? await topicIdOf(side, topic) : NO_UUID
   for (;;) {
-    const topics = [{ topic, partitions: [{ partition, fetchOffset: position, partitionMaxBytes }] }]
+    const topics = [{ topic, topicId, partitions: [{ partition, fetchOffset: position, partitionMaxBytes }] }]
     const response = await side.call('Fetch', { isolationLevel, maxBytes, topics }, version)
     const answer = response.responses[0]!.partitions[0]!
     if (answer.errorCode !== 0) return answer.errorCode
@@ -62,6 +64,12 @@ export async function readPartition(side: Side, read: Read, version?: number) {
     if (next <= position) return { first, stable: Math.max(stable, earliest), end, position, records }
     position = next
   }
+}
+
+/** Returns an id that no topic has if the topic does not exist. */
+async function topicIdOf(side: Side, name: string): Promise<string> {
+  const [found] = (await side.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: false })).topics
+  return found!.errorCode === 0 ? found!.topicId : 'a'.repeat(32)
 }
 
 /** Drops markers, the batches of aborted transactions, and a batch that is cut short. */

@@ -1,11 +1,13 @@
 /** The step that produces one batch: plain, idempotent or transactional, and sometimes damaged. */
+import { randomUUID } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import { compressFrameSync } from 'lz4-napi'
 import { batchOf, encodeRequest, sealed, type TestRecord } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import { Code } from '../../../node/adapters/kafka/errors.ts'
 import type { Random } from '../../support/random.ts'
 import type { Side } from './side.ts'
 import { drawPlace, kind, placeOf, rarely, some } from './step.ts'
-import { drawEpoch, epochOf, isTransactional, PRODUCERS } from './transactions.ts'
+import { drawEpoch, epochOf, isTransactional, PRODUCERS, versionFor } from './transactions.ts'
 
 const DAY_MS = 86_400_000
 
@@ -81,7 +83,8 @@ export const produce = kind(
       ? { damage: random.pick(Object.keys(damages) as (keyof typeof damages)[]), acks: rarely(random, undefined, 0) }
       : { damage: undefined, acks: rarely(random, undefined, 1, 1, 0, 2) }),
   }),
-  async (side, { place, producer: role = '', acks = -1, codec, damage, ...args }, version) => {
+  async (side, { place, producer: role = '', acks = -1, codec, damage, ...args }, drawn) => {
+    const version = versionFor(role, drawn, 12)
     const producer = side.producers.get(role)
     // Kafka remembers even a refused batch that would begin a transaction's records, and then refuses the right one.
     const isMisleading = args.epoch === 'later' || ((args.sequence ?? 'gap') !== 'gap' && !producer?.written.has(place))
@@ -111,8 +114,24 @@ export const produce = kind(
       client.socket.write(encodeRequest('Produce', request, version))
       return (await client.call('ApiVersions', {}, 0)).errorCode
     }
-    const { responses } = await side.call('Produce', { ...request, acks: acks || 1 }, version)
-    const { errorCode, baseOffset, logStartOffset, logAppendTimeMs } = responses[0]!.partitionResponses[0]!
+    // Unlike a client, a sequence abandons batches after retriable errors. A new connection does not wait for those.
+    const connection = args.sequence === 'gap' ? randomUUID() : undefined
+    const send = async () =>
+      (await side.call('Produce', { ...request, acks: acks || 1 }, version, connection)).responses[0]!
+        .partitionResponses[0]!
+    let answer = await send()
+    // As a client does, repeat the batch after a retriable error.
+    if (answer.errorCode === Code.notEnoughReplicas) answer = await send()
+    const { errorCode, baseOffset, logStartOffset, logAppendTimeMs } = answer
+    // Kafka adds the partition of some refused batches to the transaction, so add it on both sides.
+    if (errorCode !== 0 && transactionalId !== null && version >= 12) {
+      await side.call('AddPartitionsToTxn', {
+        v3AndBelowTransactionalId: transactionalId,
+        v3AndBelowProducerId: identity.producerId,
+        v3AndBelowProducerEpoch: epoch,
+        v3AndBelowTopics: [{ name, partitions: [index] }],
+      })
+    }
     if (errorCode !== 0) return errorCode
     if (transactionalId !== null) producer!.written.add(place)
     const isNew = stored.length === 0 || sequence === next

@@ -4,14 +4,19 @@ import { commitOf, drawCommit } from './offsets.ts'
 import type { Producer, Side } from './side.ts'
 import { byPlace, byTopic, drawPlace, kind, rarely, some } from './step.ts'
 
-export const TRANSACTIONAL = ['txn1', 'txn2'] as const
+export const TRANSACTIONAL = ['txn1', 'txn2', 'txn890'] as const
 export const PRODUCERS = ['idempotent1', 'idempotent2', ...TRANSACTIONAL] as const
-const TIMEOUT_MS_MAX = 900_000
+const TIMEOUT_MS_MAX = 3_600_000
 /** No broker gives out this id. */
 const UNKNOWN_ID = 2 ** 50
 
 export function isTransactional(role: string): boolean {
   return role.startsWith('txn')
+}
+
+/** One producer uses the versions of KIP-890, which begin at `first`, and the others never do. No client mixes them. */
+export function versionFor(role: string, drawn: number, first: number): number {
+  return role === 'txn890' ? first : isTransactional(role) ? Math.min(drawn, first - 1) : drawn
 }
 
 export function drawEpoch(random: Random) {
@@ -96,7 +101,7 @@ export const commitInTransaction = kind(
     const { topics } = await side.call(
       'TxnOffsetCommit',
       { ...identityOf(side, args), ...commitOf(side, args) },
-      version,
+      versionFor(args.producer, version, 5),
     )
     return byPlace(side, topics, (each) => each.errorCode)
   },
@@ -108,10 +113,13 @@ export const endTransaction = kind(
   (random) => ({ ...drawIdentity(random), committed: random.chance(0.5) }),
   async (side, args, version) => {
     const request = { ...identityOf(side, args), committed: args.committed }
-    const end = async () => (await side.call('EndTxn', request, version)).errorCode
-    const errorCode = await end()
+    const end = () => side.call('EndTxn', request, versionFor(args.producer, version, 5))
+    const { errorCode, producerEpoch: epoch } = await end()
     if (errorCode !== 0) return errorCode
-    side.producers.get(args.producer)!.written.clear()
-    return { repeated: await end() }
+    const known = side.producers.get(args.producer)!
+    const isRaised = epoch > known.epoch
+    known.written.clear()
+    if (isRaised) Object.assign(known, { epoch, previousEpoch: known.epoch })
+    return { isRaised, repeated: (await end()).errorCode }
   },
 )

@@ -94,7 +94,7 @@ it.for(LIMIT_NAMES)('The limit %s can be set from 1 to its highest value', (name
 
 it('The limit transactionMs bounds the timeouts of new producers, and its use is the oldest open transaction', () => {
   const { world, client, set, usage, transactional } = limitScene()
-  const timeoutMs = 3_600_000
+  const timeoutMs = 7_200_000
   expect(adviceIn(client.control({ type: 'initProducer', name: 'a', timeoutMs }))).toBe('transactionMs')
   set('transactionMs', timeoutMs)
   const producer = transactional('a', timeoutMs)

@@ -1,6 +1,7 @@
 /** Recounts the usage of quotas from the messages and objects of the state, for invariants.ts. */
 import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
 import { Tally } from '../../../node/machine/base/tally.ts'
+import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { groupsOf } from '../../../node/machine/redis/state/redis.ts'
 import { usageOf } from '../../../node/machine/state/quotas.ts'
@@ -55,6 +56,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   const { producers, consumerGroups } = kafkaOf(state)
   for (const { user, partitions, transaction } of [...producers.plain.values(), ...producers.named.values()]) {
     add(user, 'producers', 1 + partitions.size)
+    if (transaction !== undefined) add(user, 'producers', rowsOf(transaction) - transaction.held.length)
     transaction?.held.forEach(addLogged)
   }
   for (const range of producers.committed) addLogged(range)

@@ -22,7 +22,7 @@ import { type ModelPolicy, settingsWithPolicies } from './policies.ts'
 
 /** These commands have a model of their own (test/machine/kafka/producers/). */
 export const PRODUCER_COMMANDS = [
-  ...(['initProducer', 'addToTransaction', 'commitInTransaction', 'endTransaction'] as const),
+  ...(['initProducer', 'addToTransaction', 'commitInTransaction', 'endTransaction', 'abortTransaction'] as const),
   ...(['configureStream', 'growStream', 'trimStream'] as const),
 ]
 export type ProducerCommand = Extract<ControlCommand, { readonly type: (typeof PRODUCER_COMMANDS)[number] }>

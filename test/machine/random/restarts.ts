@@ -104,7 +104,7 @@ function expectStreamsInBackup(machine: Machine, hasTransactions: boolean): void
   const [before, contents] = [machine.streams.allInfo(), contentsOf(machine)]
   const committed = consumerGroupsOf(machine).map(({ offsets }) => ['empty', offsets])
   const hasPendingPolicies = machine.inspect(({ policies }) => policies.pending.size > 0)
-  machine.leaveCluster(2 ** 31)
+  machine.leaveCluster(2 ** 31, 'former')
   const { machine: restored } = restart(bytesOf(machine.checkpoint()))
   // Open transactions are aborted, which adds markers and lets readers go on. Pending policies may take effect.
   expectEqual(contentsOf(restored), hasTransactions || hasPendingPolicies ? contentsOf(machine) : contents)

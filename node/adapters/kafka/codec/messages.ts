@@ -23,6 +23,7 @@ const elementLimits: Partial<Record<ApiName, ElementLimits>> = {
   IncrementalAlterConfigs: WITH_CONFIGS,
   Metadata: ALL_PARTITIONS,
   Fetch: ALL_PARTITIONS,
+  DescribeLogDirs: ALL_PARTITIONS,
   ListOffsets: ALL_PARTITIONS,
   OffsetFetch: ALL_PARTITIONS,
   OffsetCommit: ALL_PARTITIONS,

@@ -1,5 +1,5 @@
 /** Reads and writes the fields of a request or response, as the specification lists them. */
-import { type ByteReader, type ByteWriter, DecodeError } from './bytes.ts'
+import { type ByteReader, ByteWriter, DecodeError } from './bytes.ts'
 import { type Field, NO_UUID } from './types.ts'
 
 /**
@@ -33,8 +33,10 @@ interface VersionedField {
   /** The fields of a structure. Empty for other types. */
   readonly fields: readonly VersionedField[]
   readonly isArray: boolean
-  /** Whether this version has the field. */
+  /** Whether this version has the field at a fixed position. */
   readonly isPresent: boolean
+  /** Set if this version has the field as a tagged field. */
+  readonly tag: number | undefined
   readonly isNullable: boolean
   readonly initial: unknown
 }
@@ -44,12 +46,13 @@ const versioned = new WeakMap<readonly Field[], (readonly VersionedField[])[]>()
 function inVersion(fields: readonly Field[], version: number): readonly VersionedField[] {
   const byVersion = versioned.get(fields) ?? []
   versioned.set(fields, byVersion)
-  byVersion[version] ??= fields.map(({ name, type, isArray, from, to, nullableFrom, initial }) => ({
+  byVersion[version] ??= fields.map(({ name, type, isArray, from, to, nullableFrom, initial, tag }) => ({
     name,
     type: typeof type === 'string' ? type : 'structure',
     fields: typeof type === 'string' ? [] : inVersion(type, version),
     isArray: isArray === true,
-    isPresent: (from ?? 0) <= version && version <= (to ?? version),
+    tag: (from ?? 0) <= version ? tag : undefined,
+    isPresent: tag === undefined && (from ?? 0) <= version && version <= (to ?? version),
     isNullable: nullableFrom !== undefined && nullableFrom <= version,
     initial,
   }))
@@ -96,15 +99,21 @@ export class StructureReader {
   #structure(fields: readonly VersionedField[]): Record<string, unknown> {
     const structure: Record<string, unknown> = {}
     for (const field of fields) structure[field.name] = field.isPresent ? this.#field(field) : initialOf(field)
-    this.skipTags()
+    this.#tags(fields, structure)
     return structure
   }
 
   skipTags(): void {
+    this.#tags([], {})
+  }
+
+  #tags(fields: readonly VersionedField[], structure: Record<string, unknown>): void {
     const from = this.#from
     for (let left = this.#layout.isFlexible ? this.#count(from.uvarint()) : 0; left > 0; left--) {
-      from.uvarint()
-      from.skip(from.uvarint())
+      const [tag, size] = [from.uvarint(), from.uvarint()]
+      const field = fields.find((each) => each.tag === tag)
+      if (field === undefined) from.skip(size)
+      else structure[field.name] = this.#field(field)
     }
   }
 
@@ -169,7 +178,9 @@ export class StructureWriter {
   }
 
   #structure(fields: readonly VersionedField[], structure: Readonly<Record<string, unknown>>): void {
+    let tags = 0
     for (const field of fields) {
+      if (field.tag !== undefined) tags++
       if (!field.isPresent) continue
       const given = structure[field.name]
       // An absent error message must be null, because clients treat an empty string as an error.
@@ -181,7 +192,17 @@ export class StructureWriter {
       else if (field.isNullable) this.#length(-1, field.type === 'string' && !field.isArray ? 2 : 4)
       else this.#field(field, emptyOf(field))
     }
-    if (this.#layout.isFlexible) this.#out.uvarint(0)
+    if (this.#layout.isFlexible) this.#out.uvarint(tags)
+    if (tags > 0) for (const field of fields) this.#tagged(field, structure[field.name])
+  }
+
+  #tagged(field: VersionedField, value: unknown): void {
+    if (field.tag === undefined) return
+    const content = new ByteWriter()
+    new StructureWriter(content, this.#layout).#field(field, value ?? initialOf(field))
+    this.#out.uvarint(field.tag)
+    this.#out.uvarint(content.at)
+    this.#out.put(content.written)
   }
 
   #field(field: VersionedField, value: unknown): void {

@@ -25,6 +25,8 @@ export interface Field {
   readonly from?: number
   readonly to?: number
   readonly nullableFrom?: number
+  /** Set for a tagged field, which is optional and follows the other fields of its structure. */
+  readonly tag?: number
   readonly initial?: null | boolean | number | string
 }
 

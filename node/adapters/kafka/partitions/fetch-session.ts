@@ -17,7 +17,7 @@ const OPENING_EPOCH = 0
 const EPOCH_MAX = 2 ** 31 - 1
 
 export interface FetchedTopic {
-  /** The name in the client's requests. */
+  /** The name or the topic id in the client's requests. */
   readonly name: string
   readonly partitions: Map<number, FetchedPartition>
   /** Undefined until the topic has been found. */
@@ -44,6 +44,8 @@ export class FetchSession {
   id = 0
   /** The number of partitions. */
   size = 0
+  /** Whether the client names topics by their ids. */
+  hasTopicIds = false
   readonly topics = new Map<string, FetchedTopic>()
   /** The partitions that must be looked at, in the order in which they get room in a response. */
   readonly due = new Set<FetchedPartition>()
@@ -65,6 +67,12 @@ export class FetchSession {
       this.#unwatchAll()
       this.#wake()
     })
+  }
+
+  /** Ends the session if the client changes between names and topic ids. */
+  useTopicIds(hasTopicIds: boolean): void {
+    if (hasTopicIds !== this.hasTopicIds) this.clear()
+    this.hasTopicIds = hasTopicIds
   }
 
   /** Begins a request that names all of its partitions. */

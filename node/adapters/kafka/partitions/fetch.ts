@@ -2,13 +2,13 @@
  * Fetch. For a consumer with read_committed, the node itself omits the records of aborted transactions, so no response
  * needs to list aborted transactions.
  */
-import type { PartitionOffsets } from '../../../../wire/model/stream.ts'
+import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
 import type { Request } from '../codec/types.ts'
 import { Code, failureOf, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { findStream, knownStream, topicFinder } from '../topics/names.ts'
+import { findStream, knownStream, topicFinder, topicIdOf, topicOf, topicsById } from '../topics/names.ts'
 import { type FetchedPartition, type FetchedTopic, FetchSession } from './fetch-session.ts'
 import { Budget, PartitionFetch } from './partition-fetch.ts'
 import { offsetsOf, READ_COMMITTED, readErrors } from './records.ts'
@@ -17,6 +17,8 @@ import { offsetsOf, READ_COMMITTED, readErrors } from './records.ts'
 const WAIT_MS_MAX = 30_000
 /** The number of partitions without new records that are looked at between two checks of the time slice. */
 const IDLE_PER_CHECK = 512
+/** From this version on, requests and responses name topics by their ids. */
+const IDS_FROM_VERSION = 13
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 const NO_TRANSACTIONS = [] as const
 const NO_RECORDS = Buffer.alloc(0)
@@ -24,6 +26,7 @@ const NO_RECORDS = Buffer.alloc(0)
 export const fetch: Handler<'Fetch'> = async (request, context) => {
   const { sessionId, sessionEpoch, isolationLevel } = request
   const session = FetchSession.of(context)
+  session.useTopicIds(context.version >= IDS_FROM_VERSION)
   const isIncremental = sessionId !== 0 && sessionEpoch > 0
   if (isIncremental) {
     const errorCode = session.beginIncremental(sessionId, sessionEpoch, isolationLevel)
@@ -31,16 +34,16 @@ export const fetch: Handler<'Fetch'> = async (request, context) => {
   } else session.beginFull(sessionEpoch, isolationLevel)
   putPartitions(session, request)
   if (isIncremental) {
-    for (const { topic, partitions } of request.forgottenTopicsData)
-      for (const number of partitions) session.remove(topic, number)
+    for (const { topic, topicId, partitions } of request.forgottenTopicsData)
+      for (const number of partitions) session.remove(session.hasTopicIds ? topicId : topic, number)
   } else session.removeUnnamed()
   return await new ResponseBuilder(request, context, session, isIncremental).build()
 }
 
 function putPartitions(session: FetchSession, request: Request<'Fetch'>): void {
-  for (const { topic: name, partitions } of request.topics) {
+  for (const { topic: name, topicId, partitions } of request.topics) {
     if (partitions.length === 0) continue
-    const topic = session.topic(name)
+    const topic = session.topic(session.hasTopicIds ? topicId : name)
     for (const each of partitions) session.put(topic, each.partition, each.fetchOffset, each.partitionMaxBytes)
   }
 }
@@ -58,6 +61,7 @@ class ResponseBuilder {
   readonly #listed: Set<FetchedPartition> | readonly FetchedPartition[]
   /** The partitions that have had records to read. */
   readonly #fetches = new Map<FetchedPartition, PartitionFetch>()
+  #knownById: ReturnType<typeof topicsById> | undefined
   #fullPartitions = 0
   #hasFailure = false
 
@@ -159,6 +163,8 @@ class ResponseBuilder {
    */
   async #findStream(topic: FetchedTopic, partition: number, mayAdopt: boolean): Promise<void> {
     const context = this.#context
+    if (this.#session.hasTopicIds)
+      return this.#session.watch(context, topic, await this.#streamWithId(topic, partition))
     let { name } = topic
     // @platformatic/kafka 1.x sends the topic's id even in the versions of Fetch that expect the topic's name.
     if (UUID.test(name) && context.host.publicFacts.kindOf(name) === undefined) {
@@ -169,6 +175,18 @@ class ResponseBuilder {
     if (!mayAdopt && stream.id !== (topic.stream ?? stream).id)
       throw new KafkaError(Code.unknownTopicOrPartition, 'the topic has been deleted')
     this.#session.watch(context, topic, stream)
+  }
+
+  /** Asks the leader only about an id that the replica does not know, so that consumers can read without a quorum. */
+  async #streamWithId({ name: id, stream: previous }: FetchedTopic, partition: number): Promise<StreamMetadata> {
+    const context = this.#context
+    const current = previous && knownStream(context, topicOf(previous.name)!, partition)
+    if (current !== undefined && current.id === previous!.id) return current
+    this.#knownById ??= topicsById(context)
+    const [name] = this.#knownById.get(id) ?? (await this.#findById(id))
+    const stream = knownStream(context, name) && (await findStream(context, name, partition))
+    if (stream !== undefined && topicIdOf(context, stream) === id) return stream
+    throw new KafkaError(Code.unknownTopicId, 'the topic has been deleted')
   }
 
   #setOffsets(partition: FetchedPartition, offsets: PartitionOffsets): void {
@@ -201,7 +219,7 @@ class ResponseBuilder {
       if (others === undefined) byTopic.set(partition.topic, [response])
       else others.push(response)
     }
-    return Array.from(byTopic, ([{ name }, partitions]) => ({ topic: name, partitions }))
+    return Array.from(byTopic, ([{ name }, partitions]) => ({ topic: name, topicId: name, partitions }))
   }
 }
 

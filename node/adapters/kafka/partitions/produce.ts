@@ -2,7 +2,10 @@
  * Produce: each record batch becomes one batch frame (wire/frames/batch.ts). Where possible the frame holds the batch as
  * it is (a stored batch, ADR 43), and otherwise one message for each record. Every `acks` is as durable as `all`.
  */
+
+import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
+import { TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/producer.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
@@ -17,9 +20,12 @@ import { errorCodeOf } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { knownStream, mayProduce, streamNameOf } from '../topics/names.ts'
 import { type Configs, configOf, storedConfigs } from '../topics/settings.ts'
+import { BatchOrder } from './batch-order.ts'
 
 const TIMEOUT_MS = 30_000
 const ZSTD_FROM_VERSION = 7
+/** From this version on, a transactional batch adds its partition to the transaction (KIP-890). */
+const ADDS_PARTITION_FROM_VERSION = 12
 /** Once a request has this many decompressed bytes, its further batches are refused, and the client retries them. */
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
 /** After converting this many records and headers, a request yields to the event loop. */
@@ -38,6 +44,7 @@ const translation: Translation = {
   PayloadTooLarge: Code.messageTooLarge,
   LimitExceeded: Code.policyViolation,
   Fenced: Code.invalidProducerEpoch,
+  UnknownProducer: Code.invalidProducerIdMapping,
   OutOfSequence: Code.outOfOrderSequenceNumber,
   Precondition: Code.invalidTxnState,
   DiskFull: Code.kafkaStorageError,
@@ -55,6 +62,10 @@ interface Progress {
 }
 
 export const produce: Handler<'Produce'> = async (request, context) => {
+  // A client may have learned from another node that the cluster has KIP-890.
+  const mayLag =
+    context.version >= ADDS_PARTITION_FROM_VERSION && context.host.publicFacts.version < TRANSACTION_EPOCHS_VERSION
+  if (mayLag && request.transactionalId !== null) await context.catchUp()
   const isKnown = request.topicData.every(({ name, partitionData }) => {
     const partitions = context.view.streamMetadata(streamNameOf(name) ?? '')?.partitions ?? 0
     return partitionData.every(({ index }) => index < partitions)
@@ -67,6 +78,9 @@ export const produce: Handler<'Produce'> = async (request, context) => {
     ))
   if (context.raw.isBusy) await context.raw.untilIdle(context.signal)
   const progress: Progress = { isCurrent, bytesLeft: REQUEST_BYTES_MAX, items: 0 }
+  const hasFlags = context.host.publicFacts.version >= TRANSACTION_EPOCHS_VERSION
+  const addsPartition = hasFlags && request.transactionalId !== null && context.version >= ADDS_PARTITION_FROM_VERSION
+  const batchOrder = BatchOrder.of(context)
   const storing = []
   for (const { name, partitionData } of request.topicData) {
     const answers = []
@@ -80,9 +94,18 @@ export const produce: Handler<'Produce'> = async (request, context) => {
         if (error instanceof KafkaError) context.host.countRefused(errorCodeOf(error), count)
         throw error
       }
-      const sending = send(context, request, progress, name, index, records)
+      const arrival = hasFlags ? batchOrder.arrive(name, index, records) : undefined
+      const sending = send(context, request, progress, name, index, records, { addsPartition, order: arrival?.order })
       const stored = attempt(() => sending.then(({ answer }) => answer).catch(refuse), errorsOf(context, request, name))
-      const answer = stored.then((result) => ({ index, baseOffset: -1, ...result }))
+      const answer = stored.then((result) => {
+        if (arrival !== undefined && 'errorCode' in result) {
+          // As in Kafka, a transaction with an epoch of its own always begins with the sequence 0.
+          const mayBegin = !addsPartition && !context.view.hasWritten(streamNameOf(name) ?? '', index, arrival.producer)
+          return { index, baseOffset: -1, ...batchOrder.fail(arrival, result, mayBegin) }
+        }
+        if (arrival !== undefined) batchOrder.confirm(arrival)
+        return { index, baseOffset: -1, ...result }
+      })
       // Prevents an unhandled rejection. The failure is handled below, possibly in a later time slice.
       answer.catch(() => {})
       answers.push(answer)
@@ -120,6 +143,7 @@ async function send(
   topic: string,
   partition: number,
   bytes: Buffer | null,
+  flags: Pick<BatchProducer, 'addsPartition' | 'order'>,
 ) {
   const { raw, batches, version } = context
   const stream = knownStream(context, topic, partition)
@@ -134,7 +158,7 @@ async function send(
   if (progress.bytesLeft <= 0)
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
-  const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')))
+  const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')), flags)
   if (batch.codec === Codec.zstd && version < ZSTD_FROM_VERSION) {
     throw new KafkaError(Code.unsupportedCompressionType, `zstd needs version ${ZSTD_FROM_VERSION} of Produce`)
   }

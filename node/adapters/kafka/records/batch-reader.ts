@@ -61,8 +61,8 @@ export class BatchReader {
   /** The decompressed records, kept from a failed `toStored` for the conversion that follows it. */
   #inflated: Buffer | undefined
 
-  /** Parses and validates the batch header. Throws KafkaError. */
-  constructor(bytes: Buffer, bytesMax: number) {
+  /** Parses and validates the batch header. The last argument adds to its `producer`. Throws KafkaError. */
+  constructor(bytes: Buffer, bytesMax: number, { addsPartition, order }: Partial<BatchProducer> = {}) {
     if (bytes.length < BATCH_HEADER_BYTES) throw invalid('there is no whole record batch')
     const size = SIZE_END + bytes.readInt32BE(Field.size)
     if (bytes[Field.magic]! > MAGIC) throw corrupt(`there is no magic ${bytes[Field.magic]}`)
@@ -94,7 +94,7 @@ export class BatchReader {
     }
     this.codec = attributes & Attribute.codec
     this.count = count
-    this.producer = id < 0 ? undefined : { id, epoch, sequence, isTransactional }
+    this.producer = id < 0 ? undefined : { id, epoch, sequence, isTransactional, addsPartition, order }
     this.#firstTimestampMs = firstTimestampMs
     this.#bytes = bytes
     this.#records = from.take(from.left)

@@ -1,5 +1,6 @@
-/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Only topics have configs; brokers have none. */
+/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Only the configs of topics can be changed. */
 import { MeshError } from '../../../../wire/errors.ts'
+import { brokerConfigs } from '../broker-configs.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { withRepeats } from '../repeats.ts'
 import { audited } from '../reporting.ts'
@@ -67,11 +68,14 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
     isRepeated ? { ...each, configurationKeys: null } : each,
   )
   const results = await forEachResource(distinct, async ({ resourceType, resourceName, configurationKeys: keys }) => {
+    const isWanted = ({ name }: { name: string }) => keys === null || keys.length === 0 || keys.includes(name)
+    if (resourceType === Resource.broker)
+      return { configs: brokerConfigs(context, resourceName, includeSynonyms).filter(isWanted) }
     if (resourceType !== Resource.topic) return {}
     permittedName(context, resourceName, Code.invalidTopic)
     await context.catchUp()
     const all = describedConfigs(configsOf(await findStream(context, resourceName)), includeSynonyms)
-    return { configs: keys === null || keys.length === 0 ? all : all.filter(({ name }) => keys.includes(name)) }
+    return { configs: all.filter(isWanted) }
   })
   return { results }
 }

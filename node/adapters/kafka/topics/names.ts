@@ -25,8 +25,14 @@ export function topicOf(stream: string): string | undefined {
   return streamNameOf(topic) === stream ? topic : undefined
 }
 
-export function topicIdOf({ host }: RequestContext, { id }: StreamMetadata): string {
-  return createHash('sha1').update(host.cluster.id).digest('hex').slice(0, 16) + id.toString(16).padStart(16, '0')
+/** The first half of the topic ids, by the id of the cluster that created the topic. */
+const idPrefixes = new Map<string, string>()
+
+/** A topic keeps its id when it is restored into another cluster. */
+export function topicIdOf({ host }: RequestContext, { id, origin }: StreamMetadata): string {
+  const cluster = origin || host.cluster.id
+  if (!idPrefixes.has(cluster)) idPrefixes.set(cluster, createHash('sha1').update(cluster).digest('hex').slice(0, 16))
+  return idPrefixes.get(cluster) + id.toString(16).padStart(16, '0')
 }
 
 /** Returns the name of the stream. Throws KafkaError unless the name is valid, and the user may use it. */
@@ -95,6 +101,10 @@ export function visibleTopics({ view }: RequestContext): (readonly [topic: strin
   return topics.sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
+export function topicsById(context: RequestContext): Map<string, readonly [string, StreamMetadata]> {
+  return new Map(visibleTopics(context).map((each) => [topicIdOf(context, each[1]), each]))
+}
+
 /**
  * Returns a function that finds a topic by its id, among those that the user may use. Its first call builds the index.
  */
@@ -102,7 +112,7 @@ export function topicFinder(context: RequestContext): (id: string) => Promise<re
   let byId: Map<string, readonly [string, StreamMetadata]> | undefined
   return async (id) => {
     await context.catchUp()
-    byId ??= new Map(visibleTopics(context).map((each) => [topicIdOf(context, each[1]), each]))
+    byId ??= topicsById(context)
     const found = byId.get(id)
     if (found === undefined) throw new KafkaError(Code.unknownTopicId, 'no topic has this id')
     return found

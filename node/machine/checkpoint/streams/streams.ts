@@ -56,6 +56,7 @@ export const streamSections = {
       creator: text,
       id: integer,
       epoch: integer,
+      origin: since(6, text, ''),
       ...allOf(['ageMs', 'bytes', 'count'], real),
       segmentBytes: integer,
       ...allOf(['ageCheck', 'machineDelay', 'wallDelay'], timer),
@@ -65,7 +66,17 @@ export const streamSections = {
       map(state.streams.values(), (stream) => {
         const { name, creator, id, epoch, retention, segmentBytes, ageCheck, delays, refusesStoredUntilMs } = stream
         const timers = { ageCheck, machineDelay: delays.machine.timer, wallDelay: delays.wall.timer }
-        return { name, creator, id, epoch, segmentBytes, ...retention, ...timers, refusesStoredUntilMs }
+        return {
+          name,
+          creator,
+          id,
+          epoch,
+          origin: stream.origin,
+          segmentBytes,
+          ...retention,
+          ...timers,
+          refusesStoredUntilMs,
+        }
       }),
     restore({ name, creator, id, ageMs, bytes, count, ageCheck, machineDelay, wallDelay, ...fields }, into) {
       const { state, streams } = into

@@ -1,7 +1,19 @@
 /** Kafka's producers and their transactions in a checkpoint. */
 
 import { concat, type Found, flatMap, map } from '../../checkpoint/capture-steps.ts'
-import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer } from '../../checkpoint/columns.ts'
+import {
+  allOf,
+  byId,
+  computed,
+  flag,
+  integer,
+  NEVER,
+  oneOf,
+  real,
+  since,
+  text,
+  timer,
+} from '../../checkpoint/columns.ts'
 import { ensure, present } from '../../checkpoint/format.ts'
 import { rangeRows, readRanges } from '../../checkpoint/streams/ranges.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
@@ -38,6 +50,8 @@ export const producerSections = {
       wasForgotten: flag,
       ended: oneOf(['none', 'committed', 'aborted'], 'outcome of a transaction'),
       timeoutAtMs: computed(real, ({ transaction }: Producer) => transaction?.timeout.atMs ?? NEVER),
+      endedId: since(6, real, -1),
+      endedEpoch: since(6, real, -1),
     },
     rows: ({ state }) => producersOf(state),
     restore({ user, name, id, timeoutAtMs, ...fields }, { state }) {
@@ -117,7 +131,10 @@ export const producerSections = {
         ensure(range.index !== 0, 'a transaction holds a marker')
         countHeldRange(into.state, range, 1)
         if (id === COMMITTED) producers.committed.push(range)
-        else countRows(into.state, present(producers.get(id), 'producer')).held.push(range)
+        else {
+          present(present(producers.get(id), 'producer').transaction, 'transaction').held.push(range)
+          producers.transactionRows++
+        }
       }
     },
   },
@@ -137,12 +154,11 @@ function inTransactions<R>(
 }
 
 /**
- * Counts a restored partition, group, offset or held-back message range of the producer's open transaction toward
+ * Counts a restored partition, group or offset of the producer's open transaction toward its user's quota and
  * `limits.transactionRowsMax`, which bounds the total size of all open transactions. `rows` is more than 1 for an
  * offset with long metadata. Returns the transaction, to which the caller adds the restored item.
  */
-function countRows(state: State, { transaction }: Producer, rows = 1): KafkaTransaction {
-  const { producers } = kafkaOf(state)
-  producers.transactionRows += rows
-  return present(transaction, 'transaction')
+function countRows(state: State, producer: Producer, rows = 1): KafkaTransaction {
+  kafkaOf(state).producers.countTransactionRows(producer, rows)
+  return present(producer.transaction, 'transaction')
 }

@@ -15,9 +15,23 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 import { excessOfGroups } from '../rules/group-lifecycle.ts'
-import { addProducer, denyProducer, ensureCapacity, ensureQuota, fenced } from '../rules/idempotence.ts'
+import {
+  addProducer,
+  denyProducer,
+  ensureCapacity,
+  ensureQuota,
+  fenced,
+  unknownProducer,
+} from '../rules/idempotence.ts'
 import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
-import { endTransaction, openTransaction, raiseEpoch, rowsOf, transactionRowsRejection } from '../rules/transactions.ts'
+import {
+  abortAndFence,
+  endTransaction,
+  ensureTransactionRows,
+  extendTransaction,
+  raiseEpoch,
+  rowsOf,
+} from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
@@ -40,6 +54,7 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
   const forbidden = denyProducer(state, session, known)
   if (forbidden !== undefined) return forbidden
   if (id === known.id && epoch === known.previousEpoch && known.previousEpoch >= 0) return resultOf(known)
+  if (known.ended !== 'none' && namesEndedTransaction(known, fields)) return resultOf(known)
   if (id !== undefined && (id !== known.id || epoch !== known.epoch)) return fenced(known.id)
   state.walked += raiseEpoch(context, known)
   if (known.epoch >= PRODUCER_EPOCH_MAX || (session.user !== '' && session.user !== known.user)) {
@@ -62,21 +77,12 @@ export const addPartitionsOrOffsetsToTxn = onProducer(({ state }, producer, sess
   if (group !== undefined && !isName(group)) return invalid('the group has no valid id')
   const added = keys.filter((key) => !producer.transaction?.partitions.has(key))
   const isNewGroup = group !== undefined && !producer.transaction?.offsets.has(group)
-  const isTooWide = (producer.transaction?.partitions.size ?? 0) + added.length > limits.transactionPartitionsMax
-  if (isTooWide && state.rules.hasClusterLimits) {
-    return { code: 'LimitExceeded', message: `a transaction may have ${limits.transactionPartitionsMax} partitions` }
-  }
-  const excess = transactionRowsRejection(state, added.length + Number(isNewGroup))
-  if (excess !== undefined) return excess
-  const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)
-  for (const key of added) transaction.partitions.add(key)
-  if (isNewGroup) transaction.offsets.set(group, new Map())
-  kafkaOf(state).producers.transactionRows += added.length + Number(isNewGroup)
-  return undefined
+  return extendTransaction(state, producer, added, isNewGroup ? group : undefined)
 })
 
 /** TxnOffsetCommit. The offsets take effect when the transaction commits. */
-export const txnOffsetCommit = onProducer(({ state }, { transaction, user }, session, fields) => {
+export const txnOffsetCommit = onProducer(({ state }, producer, session, fields) => {
+  const { transaction, user } = producer
   const offsets = transaction?.offsets.get(fields.group as string)
   if (offsets === undefined) return precondition('the producer has not added the group to a transaction')
   const checked = checkCommit(state, session, fields)
@@ -85,26 +91,89 @@ export const txnOffsetCommit = onProducer(({ state }, { transaction, user }, ses
   const rows = rowsOfOffsets(checked.offsets) - rowsOfOffsets(replaced)
   const addsGroup = offsets.size === 0 && rows > 0 && !kafkaOf(state).consumerGroups.byName.has(checked.group)
   const excess =
-    transactionRowsRejection(state, rows) ??
+    ensureTransactionRows(state, producer, rows) ??
     (addsGroup ? excessOfGroups(state, user, countNewGroups(state, transaction!) + 1) : undefined)
   if (excess !== undefined) return excess
   for (const offset of checked.offsets) offsets.set(partitionKey(offset.stream, offset.partition), offset)
-  kafkaOf(state).producers.transactionRows += rows
+  kafkaOf(state).producers.countTransactionRows(producer, rows)
   return undefined
 })
 
 /**
- * EndTxn. A repeated request succeeds. TxnOffsetCommit reserves no capacity, so a commit checks the limits on offsets
- * again. If that check rejects the commit, the transaction stays open.
+ * EndTxn. With `raisesEpoch`, the next transaction gets a new epoch, so that no delayed request of this one can affect
+ * it (ADR 52). A repeated request succeeds until the next transaction begins. It may differ in `raisesEpoch`, since Flink
+ * repeats a commit from a new client, which knows only the producer id and the epoch.
  */
-export const endTxn = onProducer((context, producer, _session, { commit }) => {
+export const endTxn: Command = (context, session, fields) => {
+  const { state } = context
+  const producer = producerNamed(state, fields)
+  if (producer === undefined || !namesEndedTransaction(producer, fields)) return endCurrent(context, session, fields)
+  const forbidden = denyProducer(state, session, producer)
+  if (forbidden !== undefined) return forbidden
+  if (producer.ended !== 'none') return outcomeRejection(producer, fields.commit === true) ?? resultOf(producer)
+  // The cluster has aborted the transaction.
+  if (fields.commit === true || fields.raisesEpoch !== true) return fenced(producer.id)
+  producer.ended = 'aborted'
+  return grantEpoch(context, producer)
+}
+
+/**
+ * TxnOffsetCommit reserves no capacity, so a commit checks the limits on offsets again. If that check rejects the commit,
+ * the transaction stays open.
+ */
+const endCurrent = onProducer((context, producer, _session, { commit, raisesEpoch }) => {
+  const { state } = context
   const isCommitted = commit === true
-  const excess = isCommitted ? excessOfOffsets(context.state, producer) : undefined
+  const isRaising = raisesEpoch === true && state.rules.hasTransactionEpochs
+  const excess = isCommitted ? excessOfOffsets(state, producer) : undefined
   if (excess !== undefined) return excess
-  if (producer.transaction !== undefined) context.state.walked += endTransaction(context, producer, isCommitted)
-  if (producer.ended === (isCommitted ? 'committed' : 'aborted')) return undefined
-  return precondition(`the producer has no open transaction to ${isCommitted ? 'commit' : 'abort'}`)
+  if (producer.transaction !== undefined) state.walked += endTransaction(context, producer, isCommitted)
+  // A client cannot know whether a batch without a response has begun a transaction, so it may always abort.
+  else if (isRaising && !isCommitted) producer.ended = 'aborted'
+  else if (producer.endedEpoch >= 0) return noTransaction(isCommitted)
+  const rejection = outcomeRejection(producer, isCommitted)
+  if (rejection !== undefined || !isRaising) return rejection
+  producer.endedId = producer.id
+  producer.endedEpoch = producer.epoch++
+  return grantEpoch(context, producer)
 })
+
+/** WriteTxnMarkers, with which an operator aborts a transaction. */
+export const abortTxn: Command = (context, _session, fields) => {
+  const producer = producerNamed(context.state, fields)
+  if (producer === undefined || producer.id !== fields.producer) return unknownProducer
+  if (producer.epoch !== fields.epoch) return fenced(producer.id)
+  if (producer.transaction === undefined) return noTransaction(false)
+  context.state.walked += abortAndFence(context, producer)
+  return undefined
+}
+
+/** Returns the epoch for the next transaction. A producer whose epochs are used up continues under a new id. */
+function grantEpoch(context: ApplyContext, producer: Producer): CommandResult {
+  const { user, name, timeoutMs, ended, endedId, endedEpoch } = producer
+  producer.previousEpoch = endedEpoch
+  if (producer.epoch < PRODUCER_EPOCH_MAX) return resultOf(producer)
+  // The successor takes the row of this producer, so no limit applies.
+  kafkaOf(context.state).producers.remove(producer)
+  const successor = addProducer(context.state, newProducerId(context), user, name)
+  return resultOf(Object.assign(successor, { timeoutMs, ended, endedId, endedEpoch }))
+}
+
+function namesEndedTransaction({ endedId, endedEpoch }: Producer, { producer, epoch }: Fields): boolean {
+  return endedEpoch >= 0 && producer === endedId && epoch === endedEpoch
+}
+
+function outcomeRejection({ ended }: Producer, isCommitted: boolean): Rejection | undefined {
+  return ended === (isCommitted ? 'committed' : 'aborted') ? undefined : noTransaction(isCommitted)
+}
+
+function noTransaction(isCommitted: boolean): Rejection {
+  return precondition(`the producer has no open transaction to ${isCommitted ? 'commit' : 'abort'}`)
+}
+
+function producerNamed(state: State, { name }: Fields): Producer | undefined {
+  return typeof name === 'string' ? kafkaOf(state).producers.byName.get(name) : undefined
+}
 
 /** Counts the Kafka groups that committing the transaction would create. */
 function countNewGroups(state: State, { offsets }: KafkaTransaction): number {
@@ -126,10 +195,8 @@ function onProducer(
 ): Command {
   return (context, session, fields) => {
     const { state } = context
-    const producer = typeof fields.name === 'string' ? kafkaOf(state).producers.byName.get(fields.name) : undefined
-    if (producer === undefined || producer.id !== fields.producer) {
-      return { code: 'UnknownProducer', message: 'the transactional id is unknown, or has another producer' }
-    }
+    const producer = producerNamed(state, fields)
+    if (producer === undefined || producer.id !== fields.producer) return unknownProducer
     const forbidden = denyProducer(state, session, producer)
     if (forbidden !== undefined) return forbidden
     if (fields.epoch !== producer.epoch) return fenced(producer.id)
@@ -138,12 +205,18 @@ function onProducer(
   }
 }
 
-function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
-  const { state } = context
+function newProducerId(context: ApplyContext): number {
+  const { producers } = kafkaOf(context.state)
   const id = context.generateId()
   // A client may have made up this very id for its batches, without calling InitProducerId. Forget that producer.
-  const madeUp = kafkaOf(state).producers.get(id)
-  if (madeUp !== undefined) kafkaOf(state).producers.remove(madeUp)
+  const madeUp = producers.get(id)
+  if (madeUp !== undefined) producers.remove(madeUp)
+  return id
+}
+
+function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
+  const { state } = context
+  const id = newProducerId(context)
   const excess = ensureQuota(state, session.user, 1) ?? ensureCapacity(state, 1)
   if (excess !== undefined) return excess
   const producer = addProducer(state, id, session.user, name)

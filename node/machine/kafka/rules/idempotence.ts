@@ -19,6 +19,11 @@ import { Producer, type RememberedBatch, splitPartitionKey } from '../state/prod
 /** Bounds the work of one request of a user whose quota was set far below its number of idle producers. */
 const EVICTED_ROWS_MAX = 256
 
+export const unknownProducer: Rejection = {
+  code: 'UnknownProducer',
+  message: 'the transactional id is unknown, or has another producer',
+}
+
 export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
 }
@@ -40,7 +45,7 @@ export function denyProducer(state: State, session: Session, { user }: Producer)
 export function checkSequence(
   state: State,
   session: Session,
-  { id, epoch, sequence, isTransactional }: BatchProducer,
+  { id, epoch, sequence, isTransactional, addsPartition, order }: BatchProducer,
   to: { readonly key: string; readonly stream: number; readonly count: number },
 ): RememberedBatch | Rejection | undefined {
   const producer = kafkaOf(state).producers.get(id)
@@ -51,21 +56,26 @@ export function checkSequence(
   const isCurrent = known?.stream === to.stream
   if (isCurrent && epoch < known.epoch) return fenced(id)
   const batches = isCurrent && epoch === known.epoch ? known.batches : []
-  if (isTransactional && producer?.transaction?.partitions.has(to.key) !== true) {
+  const isOutside = isTransactional && producer?.transaction?.partitions.has(to.key) !== true
+  if (isOutside && addsPartition && !producer?.name) return unknownProducer
+  if (isOutside && !addsPartition) {
     return { code: 'Precondition', message: `the producer ${id} has not added the partition to a transaction` }
   }
   const stored = batches.find((each) => each.sequence === sequence && each.count === to.count)
-  if (stored !== undefined) return stored
+  // A batch of a transaction that has ended is not confirmed again, since that transaction may have been aborted.
+  if (stored !== undefined && !isOutside) return stored
   const last = batches.at(-1)
   const expected = last === undefined ? 0 : (last.sequence + last.count) % SEQUENCE_END
-  const mayStartAnywhere = known === undefined ? (producer?.wasForgotten ?? true) : !isCurrent
+  const hasLostState = known !== undefined || (producer?.wasForgotten ?? true)
+  const mayStartAnywhere = !isCurrent && (order === undefined ? hasLostState : order === 'oldest')
   if (sequence !== expected && !mayStartAnywhere) {
     return { code: 'OutOfSequence', message: `the producer ${id} has sent the sequence ${sequence}, not ${expected}` }
   }
   if (known !== undefined) return undefined
   // Mark the producer as used, so that `ensureCapacity` does not evict this very producer.
   if (producer !== undefined) kafkaOf(state).producers.touch(producer, state.timeMs)
-  return ensureQuota(state, producer?.user ?? session.user, producer === undefined ? 2 : 1) ?? ensureCapacity(state, 2)
+  const rows = producer === undefined || isOutside ? 2 : 1
+  return ensureQuota(state, producer?.user ?? session.user, rows) ?? ensureCapacity(state, 2)
 }
 
 /** Records a batch for duplicate detection. Call it after the batch has passed `checkSequence` and was stored. */
@@ -116,15 +126,9 @@ export function ensureCapacity(state: State, rows: number): Rejection | undefine
   const limit = clusterLimit(state, 'producers')
   // After the limit was lowered, evicting all producers above it would be too much work for one entry.
   const most = state.rules.hasClusterLimits ? Math.max(limit, producers.rows) : limit
-  for (const list of [producers.plain, producers.named]) {
-    for (const producer of list.values()) {
-      if (producers.rows + rows <= most) break
-      if (isInLongTransaction(state, producer)) continue
-      if (!isIdle(state, producer)) break
-      producers.remove(producer)
-    }
-  }
-  if (producers.rows + rows <= most) return undefined
+  const fits = () => producers.rows + rows <= most
+  evictIdle(state, [producers.plain.values(), producers.named.values()], fits, Number.POSITIVE_INFINITY)
+  if (fits()) return undefined
   const problem = `the cluster has ${limit} producers and partitions of producers that were used in the last 15 minutes`
   return { ...atLimit(state, 'producers', problem), code: 'Overloaded' }
 }
@@ -134,18 +138,23 @@ export function ensureCapacity(state: State, rows: number): Rejection | undefine
  * eviction does not free enough.
  */
 export function ensureQuota(state: State, user: string, rows: number): Rejection | undefined {
-  const { producers } = kafkaOf(state)
+  const rejection = () => quotaRejection(state, user, 'producers', rows)
+  evictIdle(state, kafkaOf(state).producers.listsOf(user), () => rejection() === undefined, EVICTED_ROWS_MAX)
+  return rejection()
+}
+
+/** Evicts the least recently used idle producers of the lists until `fits` holds, or about `rowsMax` rows are freed. */
+function evictIdle(state: State, lists: readonly Iterable<Producer>[], fits: () => boolean, rowsMax: number): void {
   let evicted = 0
-  for (const list of producers.listsOf(user)) {
+  for (const list of lists) {
     for (const producer of list) {
-      if (quotaRejection(state, user, 'producers', rows) === undefined) return undefined
+      if (fits()) return
       if (isInLongTransaction(state, producer)) continue
-      if (evicted >= EVICTED_ROWS_MAX || !isIdle(state, producer)) break
+      if (evicted >= rowsMax || !isIdle(state, producer)) break
       evicted += 1 + producer.partitions.size
-      producers.remove(producer)
+      kafkaOf(state).producers.remove(producer)
     }
   }
-  return quotaRejection(state, user, 'producers', rows)
 }
 
 /** Whether only its open transaction keeps the producer from being idle, so that idle ones may follow it in its list. */

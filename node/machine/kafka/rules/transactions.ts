@@ -18,6 +18,7 @@ import { partitionOf } from '../../stream/partitioner.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey } from '../state/producers.ts'
+import { ensureQuota } from './idempotence.ts'
 import { storeOffsets } from './offsets.ts'
 
 /** Returns the open transaction of the producer, and begins one if there is none. */
@@ -26,8 +27,37 @@ export function openTransaction(state: State, producer: Producer, timeoutAtMs: n
   const timeout = timerFor({ type: 'transactionTimeout', producer: producer.id }, producer.id)
   state.timers.set(timeout, timeoutAtMs)
   kafkaOf(state).producers.active.add(producer)
+  producer.endedId = producer.endedEpoch = -1
   producer.transaction = { partitions: new Set(), offsets: new Map(), held: [], timeout }
   return producer.transaction
+}
+
+/** Adds partitions and a group that it does not have yet to the producer's transaction, and begins one if none is open. */
+export function extendTransaction(
+  state: State,
+  producer: Producer,
+  keys: readonly string[],
+  group?: string,
+): Rejection | undefined {
+  const isTooWide = (producer.transaction?.partitions.size ?? 0) + keys.length > limits.transactionPartitionsMax
+  if (isTooWide && state.rules.hasClusterLimits) {
+    return { code: 'LimitExceeded', message: `a transaction may have ${limits.transactionPartitionsMax} partitions` }
+  }
+  const rows = keys.length + Number(group !== undefined)
+  const excess = ensureTransactionRows(state, producer, rows)
+  if (excess !== undefined) return excess
+  const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)
+  for (const key of keys) transaction.partitions.add(key)
+  if (group !== undefined) transaction.offsets.set(group, new Map())
+  kafkaOf(state).producers.countTransactionRows(producer, rows)
+  return undefined
+}
+
+/** Returns a rejection unless `rows` more partitions, groups or offsets fit the cluster's limit and the user's quota. */
+export function ensureTransactionRows(state: State, producer: Producer, rows: number): Rejection | undefined {
+  // Mark the producer as used, so that `ensureQuota` does not evict this very producer.
+  kafkaOf(state).producers.touch(producer, state.timeMs)
+  return transactionRowsRejection(state, rows) ?? (rows > 0 ? ensureQuota(state, producer.user, rows) : undefined)
 }
 
 /**
@@ -63,7 +93,8 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
   const { producers } = kafkaOf(state)
   const transaction = producer.transaction!
   let work = rowsOf(transaction)
-  producers.transactionRows -= work
+  producers.transactionRows -= transaction.held.length
+  producers.countTransactionRows(producer, transaction.held.length - work)
   producers.active.delete(producer)
   state.timers.stop(transaction.timeout)
   producer.transaction = undefined
@@ -92,6 +123,18 @@ export function raiseEpoch(context: ApplyContext, producer: Producer): number {
   producer.epoch++
   producer.previousEpoch = -1
   producer.ended = 'none'
+  producer.endedId = producer.endedEpoch = -1
+  return work
+}
+
+/**
+ * Aborts the open transaction after its timeout, or for an operator. A producer that uses KIP-890 can continue after it
+ * has aborted the transaction too. Returns the amount of work done.
+ */
+export function abortAndFence(context: ApplyContext, producer: Producer): number {
+  const work = raiseEpoch(context, producer)
+  if (context.state.rules.hasTransactionEpochs)
+    [producer.endedId, producer.endedEpoch] = [producer.id, producer.epoch - 1]
   return work
 }
 

@@ -56,8 +56,14 @@ export class Producer {
   timeoutMs = 0
   /** The machine time at which the producer was last used. */
   usedMs = 0
-  /** How the producer's last transaction in this epoch ended, so that a repeated EndTxn gets the same answer. */
+  /** How the producer ended its last transaction, so that a repeated EndTxn gets the same answer. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
+  /**
+   * The producer id and the epoch of the last transaction, if its end has raised the epoch and no other transaction has
+   * begun. Otherwise both are -1. `ended` is 'none' if the cluster has aborted that transaction.
+   */
+  endedId = -1
+  endedEpoch = -1
   transaction: KafkaTransaction | undefined
   readonly partitions = new Map<string, ProducerPartition>()
 
@@ -105,7 +111,7 @@ export class Producers {
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
-  /** The same number for each user, for the quota `producers`. */
+  /** The same number for each user, plus the rows of `countTransactionRows`, for the quota `producers`. */
   readonly rowsByUser = new Tally()
   /** The producers of each user who has any, in the two lists and the order of `plain` and `named`. */
   readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()
@@ -144,6 +150,12 @@ export class Producers {
 
   countRows({ user }: Producer, change: number): void {
     this.rows += change
+    this.rowsByUser.add(user, change)
+  }
+
+  /** Counts partitions, groups and offsets of the producer's open transaction. */
+  countTransactionRows({ user }: Producer, change: number): void {
+    this.transactionRows += change
     this.rowsByUser.add(user, change)
   }
 

@@ -44,6 +44,7 @@ export function metadataOf(stream: Stream): StreamMetadata {
   return {
     name,
     id,
+    origin: stream.origin,
     partitions: partitions.length,
     retention: limitsOf(retention),
     isCompacted: kind === 'compacted',

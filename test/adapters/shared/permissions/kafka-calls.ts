@@ -52,6 +52,8 @@ async function producerOf(kafka: WireClient, { object }: Names) {
   return { transactionalId: object, producerId, producerEpoch }
 }
 
+const transactionalId: Setup = ({ kafka }, names) => producerOf(kafka, names)
+
 const config = (resourceName: string) => ({
   resources: [{ resourceType: 2, resourceName, configs: [{ name: 'retention.ms', value: `${HOUR_MS}` }] }],
 })
@@ -120,6 +122,46 @@ export const kafkaCalls: Calls = {
       async (kafka, names) => kafka.call('EndTxn', { ...(await producerOf(kafka, names)), committed: false }),
       Code.invalidTxnState,
     ),
+  ],
+  ListTransactions: [
+    [transactionalId],
+    async ({ kafka }, { object }) => listed(await kafka.call('ListTransactions', {}), object),
+  ],
+  DescribeTransactions: [
+    [transactionalId],
+    async ({ kafka }, { object }) => {
+      const { transactionStates } = await kafka.call('DescribeTransactions', { transactionalIds: [object] })
+      return listed(
+        transactionStates.filter(({ errorCode }) => errorCode === 0),
+        object,
+      )
+    },
+  ],
+  DescribeProducers: [
+    [topic],
+    request((kafka, { object }) =>
+      kafka.call('DescribeProducers', { topics: [{ name: object, partitionIndexes: [0] }] }),
+    ),
+  ],
+  WriteTxnMarkers: [
+    [topic],
+    request(
+      (kafka, { object }) =>
+        kafka.call('WriteTxnMarkers', { markers: [{ topics: [{ name: object, partitionIndexes: [0] }] }] }),
+      Code.invalidTxnState,
+    ),
+  ],
+  DescribeLogDirs: [
+    [topic],
+    async ({ kafka }, { object }) => listed(await kafka.call('DescribeLogDirs', { topics: null }), object),
+  ],
+  UpdateFeatures: [[], request((kafka) => kafka.call('UpdateFeatures', {}))],
+  'DescribeConfigs of a broker': [
+    [],
+    request(async (kafka) => {
+      const resourceName = `${(await kafka.call('DescribeCluster', {})).controllerId}`
+      return await kafka.call('DescribeConfigs', { resources: [{ resourceType: 4, resourceName }] })
+    }),
   ],
   // This fetch finds no records, so only the check of the offsets can refuse it.
   Fetch: [[topic], request((kafka, { object }) => kafka.fetch(object, 2, { maxWaitMs: 0 }))],

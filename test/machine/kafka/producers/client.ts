@@ -49,6 +49,7 @@ export class ProducerClient {
   readonly #sequences = new Map<string, number>()
   readonly #sent: BatchFrame[] = []
   #sequence = 1
+  #lastEnd: NamedProducer | undefined
 
   constructor(random: Chooser, machine: Machine, session: number, streams: readonly string[], changesStreams: boolean) {
     this.#random = random
@@ -84,6 +85,8 @@ export class ProducerClient {
       if (sequence === (this.#sequences.get(key) ?? sequence))
         this.#sequences.set(key, (sequence + frame.topics.length) % SEQUENCE_END)
       this.#sent.push(frame)
+      const known = [...this.#producers.values()].find((each) => each.producer === id && each.name !== '')
+      if (frame.batch.producer.addsPartition) known?.partitions.push([frame.topics[0]!, frame.batch.partition])
     }
     return outcome
   }
@@ -98,7 +101,8 @@ export class ProducerClient {
       known.partitions.push(...(command.partitions ?? []))
       known.group = command.group ?? known.group
     } else if (command.type === 'endTransaction') {
-      Object.assign(this.#producers.get(command.name)!, { partitions: [], group: undefined })
+      Object.assign(this.#producers.get(command.name)!, { partitions: [], group: undefined }, result)
+      this.#lastEnd = command
     }
   }
 
@@ -117,6 +121,8 @@ export class ProducerClient {
       epoch,
       sequence: (next + (random.maybe(0.06, 1, 4) ?? 0)) % SEQUENCE_END,
       isTransactional: (known.name !== '') !== random.chance(0.04),
+      addsPartition: random.maybe(0.4, true),
+      order: random.maybe(0.4, 'oldest' as const, 'later' as const),
     }
     const topics = Array<string>(random.oneOf(1, 1, 2, 3, 5, 20)).fill(stream)
     const hasKeys = random.chance(0.6)
@@ -154,7 +160,9 @@ export class ProducerClient {
     const rows = this.#rows(stream)
     const weights = { addToTransaction: 5, endTransaction: 3, commitInTransaction: 2, growStream: 0.3, trimStream: 0.4 }
     const isNew = !this.#producers.has('a')
-    const type = isNew ? 'initProducer' : random.rowOf(rows, { ...weights, initProducer: 1.5, configureStream: 0.6 })
+    const type = isNew
+      ? 'initProducer'
+      : random.rowOf(rows, { ...weights, initProducer: 1.5, abortTransaction: 0.5, configureStream: 0.6 })
     return withoutUndefined({ type, ...rows[type]() })
   }
 
@@ -188,8 +196,11 @@ export class ProducerClient {
       },
       endTransaction: () => ({
         ...named(this.#known(({ partitions }) => partitions.length > 0)),
+        ...random.maybe(0.2, this.#lastEnd),
         commit: random.chance(0.6),
+        raisesEpoch: random.maybe(0.5, true),
       }),
+      abortTransaction: () => named(),
       configureStream: () => ({
         stream,
         retention: this.#changesStreams ? drawRetention(random) : {},

@@ -27,6 +27,8 @@ interface Producer {
   previousEpoch?: number | undefined
   timeoutMs: number
   wasCommitted?: boolean | undefined
+  /** Whether the end of the last transaction has raised the epoch, and no other has begun. */
+  isRaised?: boolean
   readonly written: Map<Partition, { epoch: number; batches: { sequence: number; count: number; offset: number }[] }>
   transaction?: Transaction | undefined
 }
@@ -63,7 +65,7 @@ export class ProducerModel {
   begin(timeMs: number): void {
     this.#timeMs = timeMs
     for (const producer of this.#producers.values()) {
-      if (producer.transaction !== undefined && producer.transaction.untilMs <= timeMs) this.#fence(producer)
+      if (producer.transaction !== undefined && producer.transaction.untilMs <= timeMs) this.#fence(producer, true)
     }
     this.routed.push(...this.#committed)
     this.#committed = []
@@ -84,20 +86,24 @@ export class ProducerModel {
     const [offset, count] = [partition.messages.length, frame.topics.length]
     let transaction: Transaction | undefined
     if (sender !== undefined) {
-      const { id, epoch, sequence, isTransactional } = sender
+      const { id, epoch, sequence, isTransactional, addsPartition, order } = sender
       const producer = this.#producers.get(id) ?? newProducer(undefined, true)
       const written = producer.written.get(partition)
       if (producer.name === undefined ? epoch < (written?.epoch ?? 0) : epoch !== producer.epoch) return 'Fenced'
       const batches = written?.epoch === epoch ? written.batches : []
       const former = batches.slice(-5).find((each) => each.sequence === sequence && each.count === count)
-      transaction = isTransactional ? producer.transaction : undefined
-      if (isTransactional && !transaction?.partitions.has(partition)) return 'Precondition'
-      if (former !== undefined) return { firstOffset: former.offset }
+      const isOutside = isTransactional && !producer.transaction?.partitions.has(partition)
+      if (isOutside && !addsPartition) return 'Precondition'
+      if (isOutside && producer.name === undefined) return 'UnknownProducer'
+      if (former !== undefined && !isOutside) return { firstOffset: former.offset }
       const last = batches.at(-1) ?? { sequence: 0, count: 0 }
       const isNext = sequence === (last.sequence + last.count) % SEQUENCE_END
-      if (!isNext && (written !== undefined || !producer.isUnknown)) return 'OutOfSequence'
+      const mayBegin = order === 'oldest' || (producer.isUnknown && order !== 'later')
+      if (!isNext && (written !== undefined || !mayBegin)) return 'OutOfSequence'
       const hasOpenMessages = producer.transaction?.messages.some((each) => partition.messages[each.offset] === each)
       if (!isTransactional && hasOpenMessages) return 'Precondition'
+      transaction = isTransactional ? this.#open(producer) : undefined
+      transaction?.partitions.add(partition)
       producer.written.set(partition, { epoch, batches: [...batches, { sequence, count, offset }] })
       this.#producers.set(id, producer)
     }
@@ -124,10 +130,12 @@ export class ProducerModel {
     if (!('producer' in command)) throw new Error(`the model does not predict ${command.type}`)
     const producer = this.#producers.get(command.producer)
     if (producer?.name !== command.name) return 'UnknownProducer'
+    if (command.type === 'endTransaction') return this.#endTransaction(producer, command)
     if (producer.epoch !== command.epoch) return 'Fenced'
-    if (command.type === 'endTransaction') {
-      this.#end(producer, command.commit)
-      return producer.wasCommitted === command.commit ? {} : 'Precondition'
+    if (command.type === 'abortTransaction') {
+      if (producer.transaction === undefined) return 'Precondition'
+      this.#fence(producer, true)
+      return {}
     }
     if (command.type === 'commitInTransaction') {
       if (!producer.transaction?.groups.has(command.group)) return 'Precondition'
@@ -137,11 +145,33 @@ export class ProducerModel {
     }
     const partitions = (command.partitions ?? []).map((pair) => this.#partition(...pair))
     if (partitions.includes(undefined)) return 'NotFound'
-    const untilMs = this.#timeMs + producer.timeoutMs
-    producer.transaction ??= { untilMs, partitions: new Set(), groups: new Set(), offsets: [], messages: [] }
-    for (const partition of partitions) producer.transaction.partitions.add(partition!)
-    if (command.group !== undefined) producer.transaction.groups.add(command.group)
+    const transaction = this.#open(producer)
+    for (const partition of partitions) transaction.partitions.add(partition!)
+    if (command.group !== undefined) transaction.groups.add(command.group)
     return {}
+  }
+
+  #open(producer: Producer): Transaction {
+    const untilMs = this.#timeMs + producer.timeoutMs
+    producer.isRaised = false
+    producer.transaction ??= { untilMs, partitions: new Set(), groups: new Set(), offsets: [], messages: [] }
+    return producer.transaction
+  }
+
+  #endTransaction(producer: Producer, command: Extract<ControlCommand, { type: 'endTransaction' }>): Expected {
+    const { epoch, commit, raisesEpoch } = command
+    const mayBeEmpty = raisesEpoch && !commit
+    if (producer.isRaised && epoch === producer.epoch - 1) {
+      if (producer.wasCommitted === undefined && !mayBeEmpty) return 'Fenced'
+      if ((producer.wasCommitted ?? false) !== commit) return 'Precondition'
+    } else {
+      if (epoch !== producer.epoch) return 'Fenced'
+      this.#end(producer, commit)
+      if (!mayBeEmpty && (producer.isRaised || producer.wasCommitted !== commit)) return 'Precondition'
+      if (!raisesEpoch) return {}
+    }
+    Object.assign(producer, { epoch: epoch + 1, previousEpoch: epoch, wasCommitted: commit, isRaised: true })
+    return { producer: command.producer, epoch: epoch + 1 }
   }
 
   #init(command: Extract<ControlCommand, { type: 'initProducer' }>, newId: number): Expected {
@@ -182,7 +212,8 @@ export class ProducerModel {
     return {}
   }
 
-  #fence(producer: Producer): void {
+  #fence(producer: Producer, isRaised = false): void {
+    producer.isRaised = isRaised
     this.#end(producer, false)
     Object.assign(producer, { epoch: producer.epoch + 1, previousEpoch: undefined, wasCommitted: undefined })
   }

@@ -1,0 +1,37 @@
+/** The feature levels in ApiVersions (KIP-584), by which clients choose their protocols, and UpdateFeatures. */
+import { TRANSACTION_EPOCHS_VERSION } from '../../../wire/model/producer.ts'
+import type { Response } from './codec/types.ts'
+import { Code } from './errors.ts'
+import type { Handler } from './request-context.ts'
+
+/** Each feature has its level from this machine version on, and the level 0 before. */
+const FEATURES = [
+  { name: 'group.version', level: 1, since: 6 },
+  { name: 'transaction.version', level: 2, since: TRANSACTION_EPOCHS_VERSION },
+] as const
+
+/** The machine version serves as the epoch, so clients ignore the levels of a node that has not caught up. */
+export function featuresOf(machineVersion: number, requestVersion: number): Response<'ApiVersions'> {
+  const finalized = FEATURES.filter(({ since }) => since <= machineVersion)
+  return {
+    // Clients that use an older version of ApiVersions fail on a range that begins at 0.
+    supportedFeatures: (requestVersion < 4 ? [] : FEATURES).map(({ name, level }) => ({
+      name,
+      minVersion: 0,
+      maxVersion: level,
+    })),
+    finalizedFeaturesEpoch: machineVersion,
+    finalizedFeatures: finalized.map(({ name, level }) => ({ name, minVersionLevel: level, maxVersionLevel: level })),
+  }
+}
+
+/** Succeeds only if each feature already has the requested level. */
+export const updateFeatures: Handler<'UpdateFeatures'> = ({ featureUpdates }, { host }) => {
+  const levelOf = (feature: string) =>
+    FEATURES.find(({ name, since }) => name === feature && since <= host.publicFacts.version)?.level ?? 0
+  if (featureUpdates.every(({ feature, maxVersionLevel }) => maxVersionLevel === levelOf(feature))) {
+    return { results: featureUpdates.map(({ feature }) => ({ feature })) }
+  }
+  const errorMessage = 'feature levels cannot be changed: meshmq raises them when all nodes run a release that has them'
+  return { errorCode: Code.invalidUpdateVersion, errorMessage }
+}

@@ -1,0 +1,92 @@
+/**
+ * Finds out whether a producer may begin a partition with a sequence other than 0. That is safe only if the producer has
+ * given up all earlier batches. Otherwise the confirmation of this batch could make it treat those as stored too.
+ *
+ * So a connection remembers each producer's oldest unconfirmed batch, and no later batch may begin the partition. An
+ * earlier batch could still be on its way to another node. But clients retry in the order of their sequences, so the
+ * batch is refused once with a retriable error, and accepted if the client sends it again before any earlier one.
+ */
+import type { BatchProducer } from '../../../../wire/frames/batch.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { BATCH_HEADER_BYTES } from '../../../record-batches/format.ts'
+import { Code, type Failure } from '../errors.ts'
+import type { RequestContext } from '../request-context.ts'
+
+/** The most unconfirmed batches that a connection remembers. */
+const BATCHES_MAX = 10_000
+/** The positions of fields in the header of a record batch. */
+const At = { producerId: 43, epoch: 51, sequence: 53 } as const
+/** The errors after which no client sends the same batch again. */
+const FINAL: readonly Code[] = [
+  Code.messageTooLarge,
+  Code.topicAuthorizationFailed,
+  Code.invalidTimestamp,
+  Code.policyViolation,
+  Code.invalidProducerEpoch,
+  Code.unsupportedCompressionType,
+  Code.invalidRecord,
+]
+const SEND_AGAIN: Failure = {
+  errorCode: Code.notEnoughReplicas,
+  errorMessage: "the producer's first batch does not have the sequence 0: send it again, after any earlier batches",
+}
+
+interface Unconfirmed {
+  readonly epoch: number
+  readonly sequence: number
+  /** Whether the client was told to send the batch again. */
+  isRequested: boolean
+}
+
+export interface Arrival {
+  readonly key: string
+  readonly producer: number
+  readonly order: BatchProducer['order']
+  /** Set if no earlier batch was unconfirmed when this one arrived. */
+  readonly oldest: Unconfirmed | undefined
+}
+
+const orders = new WeakMap<AbortSignal, BatchOrder>()
+
+export class BatchOrder {
+  /** By producer, partition and topic. */
+  readonly #oldest = new Map<string, Unconfirmed>()
+  /** Once a batch could not be remembered, no other is known to be the oldest. */
+  #hasOverflowed = false
+
+  /** Returns the instance for the request's connection. */
+  static of({ signal }: RequestContext): BatchOrder {
+    if (!orders.has(signal)) orders.set(signal, new BatchOrder())
+    return orders.get(signal)!
+  }
+
+  /** Call it before anything can refuse the batch. Returns undefined if the batch has no producer. */
+  arrive(topic: string, partition: number, bytes: Buffer | null): Arrival | undefined {
+    if (bytes === null || bytes.length < BATCH_HEADER_BYTES || bytes.readInt8(At.producerId) < 0) return undefined
+    const producer = Number(bytes.readBigInt64BE(At.producerId))
+    const [epoch, sequence] = [bytes.readInt16BE(At.epoch), bytes.readInt32BE(At.sequence)]
+    const key = `${producer} ${partition} ${topic.length > limits.nameBytesMax ? '' : topic}`
+    const known = this.#oldest.get(key)
+    const isLater = known?.epoch === epoch && known.sequence < sequence
+    if (this.#oldest.size >= BATCHES_MAX) this.#hasOverflowed = true
+    if (isLater || this.#hasOverflowed)
+      return { key, producer, order: isLater ? 'later' : undefined, oldest: undefined }
+    const oldest =
+      known?.epoch === epoch && known.sequence === sequence ? known : { epoch, sequence, isRequested: false }
+    this.#oldest.set(key, oldest)
+    return { key, producer, order: oldest.isRequested ? 'oldest' : undefined, oldest }
+  }
+
+  confirm({ key }: Arrival): void {
+    this.#oldest.delete(key)
+  }
+
+  /** Returns the failure for the response. `mayBegin` says whether the batch would be its producer's first one. */
+  fail({ key, oldest }: Arrival, failure: Failure, mayBegin: boolean): Failure {
+    if (oldest === undefined || this.#oldest.get(key) !== oldest) return failure
+    if (FINAL.includes(failure.errorCode)) this.#oldest.delete(key)
+    if (failure.errorCode !== Code.outOfOrderSequenceNumber || !mayBegin) return failure
+    oldest.isRequested = true
+    return SEND_AGAIN
+  }
+}

@@ -1,0 +1,37 @@
+/** What the Kafka adapter reads about producers and their transactions. */
+
+/**
+ * From this machine version on, each transaction may have an epoch of its own (KIP-890), and a batch may have the
+ * fields `addsPartition` and `order`.
+ */
+export const TRANSACTION_EPOCHS_VERSION = 6
+
+/** A transactional id, with its open or its last transaction. */
+export interface TransactionInfo {
+  readonly name: string
+  readonly user: string
+  readonly producer: number
+  readonly epoch: number
+  readonly timeoutMs: number
+  readonly state: 'none' | 'open' | 'committed' | 'aborted'
+  /** The wall-clock time at which the open transaction began. */
+  readonly startedMs: number | undefined
+}
+
+export interface TransactionDetails extends TransactionInfo {
+  readonly partitions: readonly (readonly [stream: string, partition: number])[]
+}
+
+/** What one producer has written to one partition. */
+export interface PartitionProducer {
+  readonly stream: string
+  readonly partition: number
+  readonly producer: number
+  readonly epoch: number
+  /** The sequence number of the last record in this epoch, or -1. */
+  readonly lastSequence: number
+  /** The wall-clock time at which the last batch was stored. */
+  readonly lastWallMs: number
+  /** The first offset of the producer's open transaction. */
+  readonly openOffset: number | undefined
+}
