@@ -64,6 +64,7 @@ export const Code = {
   unknownTopicId: 100,
   transactionalIdNotFound: 105,
   mismatchedEndpointType: 114,
+  transactionAbortable: 120,
   invalidRegularExpression: 128,
 } as const
 export type Code = (typeof Code)[keyof typeof Code]

@@ -11,6 +11,8 @@ import { mayProduce } from './topics/names.ts'
 
 /** From this version on, EndTxn raises the epoch, and TxnOffsetCommit adds its group to the transaction (KIP-890). */
 const EPOCHS_FROM_VERSION = 5
+/** From this version on, TxnOffsetCommit has the error TRANSACTION_ABORTABLE. */
+const ABORTABLE_FROM_VERSION = 4
 
 /**
  * Returns the Kafka error codes for a request about a transaction. A fenced producer gets PRODUCER_FENCED from the
@@ -89,7 +91,11 @@ export const txnOffsetCommit: Handler<'TxnOffsetCommit'> = (request, context) =>
   commit(
     request,
     context,
-    { ...commitErrors, ...translationFor(context, Number.POSITIVE_INFINITY) },
+    {
+      ...commitErrors,
+      ...translationFor(context, Number.POSITIVE_INFINITY),
+      ...(context.version >= ABORTABLE_FROM_VERSION && { Precondition: Code.transactionAbortable }),
+    },
     async (offsets) => {
       const producer = producerOf(request)
       if (context.version >= EPOCHS_FROM_VERSION)

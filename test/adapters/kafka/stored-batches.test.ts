@@ -494,4 +494,8 @@ it('stored batches survive a restart, a damaged page, and a backup with its rest
   await other.startNode('n1')
   await other.ready()
   expect(await readAll(await wireClientOf(other), await other.client('n1'))).toEqual(expected)
+  // Running consumers fetch by the topic's id.
+  const idAt = async (reader: WireClient) =>
+    (await reader.call('Metadata', { topics: [{ name: 't' }] })).topics[0]!.topicId
+  expect(await idAt(await wireClientOf(other))).toBe(await idAt(repaired))
 })

@@ -74,7 +74,7 @@ it('With the versions of KIP-890, partitions and groups join a transaction by th
   const { client, topic } = await scene()
   const producer = await producerOf(client)
   const produce = async (version: number) => (await client.produce(topic, ['a'], { producer, version })).errorCode
-  expect([await produce(11), await produce(12)]).toEqual([Code.invalidTxnState, 0])
+  expect([await produce(11), await produce(12)]).toEqual([Code.transactionAbortable, 0])
   await client.call(
     'TxnOffsetCommit',
     { ...producer, groupId: topic, topics: [{ name: topic, partitions: [{ committedOffset: 7 }] }] },

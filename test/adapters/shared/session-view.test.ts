@@ -89,7 +89,8 @@ beforeAll(async () => {
     timestampMs: 0,
     producer: { id: 1, epoch: 0, sequence: 0, isTransactional: false },
   })
-  batch.add('shop.wide', Uint8Array.of(0, 1))
+  await root.stream('shop.produced').declare({ retention: 'forever' })
+  batch.add('shop.produced', Uint8Array.of(0, 1))
   await raw.sendBatch(batch, 60_000)
   const writer = new Redis({ host: '127.0.0.1', port: node.adapterPorts.redis!, password: 'master' })
   await writer.xgroup('CREATE', 'shop.events', 'readers', '0')
@@ -159,7 +160,7 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   consumerGroup: (view) => view.consumerGroup('shop.group') !== undefined,
   consumerGroups: (view) => view.consumerGroups().length > 0,
   isCommitting: (view) => view.isCommitting('shop.group', 'shop.events', 0) !== undefined,
-  hasWritten: (view) => view.hasWritten('shop.wide', 0, 1) === true,
+  hasWritten: (view) => view.hasWritten('shop.produced', 0, 1) === true,
   partitionProducers: async (view) => (await view.partitionProducers(() => true)).length > 0,
   transactions: async (view) => (await view.transactions(() => true)).length > 0,
   transaction: (view) => view.transaction('shop.sink') !== undefined,

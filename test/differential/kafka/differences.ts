@@ -123,7 +123,9 @@ export const differences: readonly Difference[] = [
       const early: number[] = [
         ...(args?.acks === 2 ? [Code.invalidRequiredAcks] : []),
         ...(args?.codec === 'zstd' && step.version < 7 ? [Code.unsupportedCompressionType] : []),
-        ...(isTransactional(args?.producer ?? '') ? [Code.invalidProducerEpoch, Code.invalidTxnState] : []),
+        ...(isTransactional(args?.producer ?? '')
+          ? [Code.invalidProducerEpoch, Code.invalidTxnState, Code.transactionAbortable]
+          : []),
       ]
       const ofBatch = [Code.corruptMessage, Code.messageTooLarge, Code.invalidTimestamp, Code.invalidRecord]
       if (early.includes(kafka as number) && both(kafka as number, ...ofBatch)) return true

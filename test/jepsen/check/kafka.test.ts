@@ -165,6 +165,12 @@ describe('the checker of the workload kafka', () => {
     expect(history().offset(5).verdict).toEqual(bad('unexpected'))
   })
 
+  it('finds a delayed EndTxn that was accepted during the next transaction', () => {
+    const answered = (delayedEnd: number) =>
+      history().invoke(2, 'abort', { batches: [], group, offset: 7 }).ok(2, { results: [], delayedEnd }).verdict
+    expect([0, 90].map(answered)).toEqual([bad('torn'), good])
+  })
+
   it('finds an end of a partition that is before a confirmed record', () => {
     const written = () => history().produce([1], at(0)).fetched(rows(1))
     expect(written().did(3, 'end', { partition: ORDERS, end: 1 }).verdict).toEqual(good)

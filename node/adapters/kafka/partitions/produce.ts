@@ -24,6 +24,7 @@ import { BatchOrder } from './batch-order.ts'
 
 const TIMEOUT_MS = 30_000
 const ZSTD_FROM_VERSION = 7
+const ABORTABLE_FROM_VERSION = 11
 /** From this version on, a transactional batch adds its partition to the transaction (KIP-890). */
 const ADDS_PARTITION_FROM_VERSION = 12
 /** Once a request has this many decompressed bytes, its further batches are refused, and the client retries them. */
@@ -132,7 +133,8 @@ export const produce: Handler<'Produce'> = async (request, context) => {
 function errorsOf(context: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
   const name = transactionalId === null ? undefined : streamNameOf(topic)
   if (name === undefined || !mayProduce(context, name)) return translation
-  return { ...translation, Forbidden: Code.transactionalIdAuthorizationFailed }
+  const abortable = context.version >= ABORTABLE_FROM_VERSION && { Precondition: Code.transactionAbortable }
+  return { ...translation, ...abortable, Forbidden: Code.transactionalIdAuthorizationFailed }
 }
 
 /** Passes a batch to the session. Resolves once it has done so, with the promise of the partition's answer. */
