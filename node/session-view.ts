@@ -4,8 +4,8 @@
  */
 
 import { MeshError } from '../wire/errors.ts'
+import type { TransactionInfo } from '../wire/model/kafka/producer.ts'
 import { missingPermission, type Need } from '../wire/model/permissions.ts'
-import type { TransactionInfo } from '../wire/model/producer.ts'
 import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'

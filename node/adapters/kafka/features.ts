@@ -1,5 +1,5 @@
 /** The feature levels in ApiVersions (KIP-584), by which clients choose their protocols, and UpdateFeatures. */
-import { TRANSACTION_EPOCHS_VERSION } from '../../../wire/model/producer.ts'
+import { TRANSACTION_EPOCHS_VERSION } from '../../../wire/model/kafka/producer.ts'
 import type { Response } from './codec/types.ts'
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'

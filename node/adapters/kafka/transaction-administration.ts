@@ -1,6 +1,7 @@
 /** ListTransactions, DescribeTransactions, DescribeProducers and WriteTxnMarkers: the requests of `kafka-transactions`. */
+
+import type { PartitionProducer, TransactionDetails } from '../../../wire/model/kafka/producer.ts'
 import { Regex } from '../../../wire/model/policies/regex.ts'
-import type { PartitionProducer, TransactionDetails } from '../../../wire/model/producer.ts'
 import { systemClock } from '../../base/clock.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Request } from './codec/types.ts'

@@ -1,6 +1,6 @@
 /** Read-only queries about Kafka's producers and transactions. The state may change between the items of a list. */
 import { SEQUENCE_END } from '../../../wire/frames/batch.ts'
-import type { PartitionProducer, TransactionDetails, TransactionInfo } from '../../../wire/model/producer.ts'
+import type { PartitionProducer, TransactionDetails, TransactionInfo } from '../../../wire/model/kafka/producer.ts'
 import type { State } from '../state/state.ts'
 import { kafkaOf } from './state/kafka.ts'
 import { type Producer, partitionKey, splitPartitionKey } from './state/producers.ts'

@@ -5,7 +5,7 @@
 
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
-import { TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/producer.ts'
+import { TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/kafka/producer.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'

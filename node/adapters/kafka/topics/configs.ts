@@ -1,10 +1,10 @@
 /** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Only the configs of topics can be changed. */
 import { MeshError } from '../../../../wire/errors.ts'
-import { brokerConfigs } from '../broker-configs.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { withRepeats } from '../repeats.ts'
 import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
+import { brokerConfigs } from './broker-configs.ts'
 import { findStream, permittedName } from './names.ts'
 import {
   type Configs,

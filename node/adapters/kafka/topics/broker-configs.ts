@@ -1,7 +1,7 @@
 /** The configs of a broker, which tools read to learn defaults and limits. All of them are read-only. */
-import { Code, KafkaError } from './errors.ts'
-import type { RequestContext } from './request-context.ts'
-import { ConfigType, settings } from './topics/settings.ts'
+import { Code, KafkaError } from '../errors.ts'
+import type { RequestContext } from '../request-context.ts'
+import { ConfigType, settings } from './settings.ts'
 
 const Source = { staticBroker: 4, initial: 5 } as const
 
