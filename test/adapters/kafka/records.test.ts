@@ -222,7 +222,7 @@ describe('an idempotent producer', () => {
       })
       return errorCode === 0 ? baseOffset : -errorCode
     }
-    expect(await send(2)).toBe(-Code.outOfOrderSequenceNumber)
+    expect(await send(2)).toBe(-Code.notEnoughReplicas)
     for (let sequence = 0; sequence < 12; sequence += 2) expect(await send(sequence)).toBe(sequence)
     expect([await send(2), await send(10)]).toEqual([2, 10])
     expect([await send(0), await send(14)]).toEqual([-Code.outOfOrderSequenceNumber, -Code.outOfOrderSequenceNumber])

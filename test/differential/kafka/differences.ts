@@ -76,11 +76,30 @@ export const differences: readonly Difference[] = [
     },
   },
   {
+    title:
+      'With `read_committed`, a search for the highest timestamp covers the records before the oldest open transaction',
+    explains: ({ step, kafka }, { producers }) => {
+      const { at, isolationLevel, place = '' } = listOffsets.argsOf(step) ?? {}
+      const isOpen = [...producers.values()].some(({ written }) => written.has(place))
+      return at === 'latestTimestamp' && isolationLevel === 1 && isOpen && (kafka as { offset?: number }).offset === -1
+    },
+  },
+  {
+    title: 'A producer that has only markers in a partition counts as new there',
+    excludes: (step, kafka) => {
+      const { producer = '', place, sequence } = produce.argsOf(step) ?? {}
+      const keys = [...(kafka.producers.get(producer)?.batches.keys() ?? [])]
+      return sequence === 'gap' && isTransactional(producer) && !keys.some((key) => key.endsWith(` ${place}`))
+    },
+  },
+  {
     title: 'A group exists only from its first member or committed offset on',
     explains: async ({ step, kafka, meshmq }, side) => {
       if (step.api === 'DeleteGroups') return kafka === Code.none && meshmq === Code.groupIdNotFound
       const { group } = step.args as { group?: string }
       const found = group === undefined ? undefined : await describe(side, group)
+      // After some refused commits, Kafka has a group that DescribeGroups does not show.
+      if (step.api === 'OffsetDelete' && found?.state === 'Dead') return meshmq === Code.groupIdNotFound
       if (found?.state !== 'Empty' || found.protocolType !== '') return false
       if (step.api === 'DescribeGroups') return isDeepStrictEqual(meshmq, { ...found, state: 'Dead' })
       if (step.api === 'OffsetDelete') return meshmq === Code.groupIdNotFound

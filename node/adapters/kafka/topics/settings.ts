@@ -86,7 +86,7 @@ export function checkedConfig(name: string, given: string | null): string {
   if (given === null) throw problem(`the topic config '${name}' must not be null`)
   const { type, allowed, most } = settings[name]!
   const words = type === 'list' ? listOf(given) : [type === 'boolean' ? given.trim().toLowerCase() : given.trim()]
-  const value = words.join(',')
+  const value = [...new Set(words)].join(',')
   if (allowed instanceof RegExp) {
     if (allowed.test(value)) return value
     throw problem(`the topic config '${name}' takes * or pairs of a partition and a broker, such as 0:1`)
