@@ -48,7 +48,7 @@ export const quotaNouns = {
   transactionBatches: 'batches of open and aborted transactions',
   /** Committed offsets of the Kafka consumer groups that the user has created. */
   committedOffsets: 'committed offsets',
-  /** The user's Kafka producers, plus the partitions that each has written to. */
+  /** The user's Kafka producers, the partitions that each has written to, and the partitions, groups and offsets of their open transactions. */
   producers: 'Kafka producers and their partitions',
   /** The user's members of Kafka consumer groups, with either group protocol. */
   groupMembers: 'members of Kafka consumer groups',

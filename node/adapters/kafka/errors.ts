@@ -60,12 +60,15 @@ export const Code = {
   invalidRecord: 87,
   unstableOffsetCommit: 88,
   producerFenced: 90,
+  invalidUpdateVersion: 95,
   unknownTopicId: 100,
+  transactionalIdNotFound: 105,
   fencedMemberEpoch: 110,
   unreleasedInstanceId: 111,
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
   mismatchedEndpointType: 114,
+  transactionAbortable: 120,
   invalidRegularExpression: 128,
 } as const
 export type Code = (typeof Code)[keyof typeof Code]

@@ -89,6 +89,7 @@ function settingsOf(port: number, controllerPort: number, folder: string): Recor
     'transaction.state.log.replication.factor': 1,
     'transaction.state.log.min.isr': 1,
     'group.consumer.assignment.interval.ms': 0,
+    'transaction.max.timeout.ms': 3_600_000,
     'group.initial.rebalance.delay.ms': 0,
     'group.coordinator.append.linger.ms': 0,
     // A busy machine must not fence the broker, and no timer may remove records.

@@ -10,6 +10,7 @@ import { consumerProtocolCases, runCase } from './consumer-protocol.ts'
 import { differences } from './differences.ts'
 import { drawSteps } from './draw.ts'
 import { Side } from './side.ts'
+import { surveyBroker } from './tools.ts'
 import { surveyConfigs } from './topics.ts'
 
 let kafka: Kafka
@@ -40,6 +41,15 @@ it('topic configs have the names, types, defaults and ranges that they have in K
 it.for(Object.keys(consumerProtocolCases))('group.protocol=consumer: %s', { timeout: 300_000 }, async (name) => {
   const [expected, found] = await Promise.all([kafka, { port: portOf(mesh) }].map((broker) => runCase(name, broker)))
   expect(found).toEqual(expected)
+})
+
+it("a broker's configs and features have the names, types and values that they have in Kafka", async () => {
+  const sides = [kafka, { port: portOf(mesh) }].map((broker) => new Side(broker, '', 0))
+  const [expected, found] = await Promise.all(sides.map(surveyBroker))
+  await Promise.all(sides.map((side) => side.close()))
+  const differing = Object.keys(found!).filter((name) => !name.endsWith('.id') && found![name] !== expected![name])
+  // meshmq has three nodes here, and Kafka gives its default retention in hours.
+  expect(differing).toEqual(['default.replication.factor', 'log.retention.ms'])
 })
 
 it.concurrent.for(seeds(200))('meshmq answers as Kafka does, seed %i', { timeout: 900_000 }, async (seed) => {

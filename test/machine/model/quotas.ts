@@ -20,7 +20,9 @@ export function paysForDisk(model: ModelState, user: string | undefined): boolea
 
 /** The user, if its messages and values are attributed to it. */
 export function payerOf(model: ModelState, user: string | undefined): string | undefined {
-  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$|Messages$/.test(name)) ? user : undefined
+  return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$|Messages$/.test(name))
+    ? user
+    : undefined
 }
 
 export function chargeOf(model: ModelState, user: string | undefined, size: number): ModelCharge | undefined {

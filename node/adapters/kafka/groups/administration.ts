@@ -7,7 +7,7 @@ import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { mapInSlices } from '../slices.ts'
-import { topicIdOf } from '../topics/names.ts'
+import { topicIdOf, visibleTopics } from '../topics/names.ts'
 import { partitionsByStream } from './assignments.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
 import { metadataOf } from './members.ts'
@@ -57,7 +57,7 @@ export const describeGroups: Handler<'DescribeGroups'> = async (request, context
 }
 
 export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (request, context) => {
-  let names: Map<number, string> | undefined
+  let topics: Map<number, Topic> | undefined
   const describe = async (groupId: string) => {
     const group = await currentGroup(context, groupId)
     // After this error, clients ask again with DescribeGroups.
@@ -69,9 +69,14 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (re
         "the user lacks the right 'read', 'write' or 'configure' for a topic of the group",
       )
     }
-    names ??= new Map(context.view.allStreamMetadata().map(({ id, name }) => [id, decodeName(name)]))
+    topics ??= new Map(
+      visibleTopics(context).map(([topicName, stream]) => [
+        stream.id,
+        { topicName, topicId: topicIdOf(context, stream) },
+      ]),
+    )
     const authorizedOperations = request.includeAuthorizedOperations ? operationsOn(context, groupId) : undefined
-    return { ...assignmentsOf(context, group, names), authorizedOperations }
+    return { ...assignmentsOf(group, topics), authorizedOperations }
   }
   const groups = await mapInSlices(
     [...new Set(request.groupIds)],
@@ -106,11 +111,13 @@ function operationsOn(context: RequestContext, groupId: string): number {
   return bitsOf([Operation.read, Operation.describe, ...deletes])
 }
 
-/** Describes a group of the type `consumer`. `names` has the topics by the ids of their streams. */
-function assignmentsOf(context: RequestContext, group: KafkaGroupView, names: ReadonlyMap<number, string>) {
+type Topic = { readonly topicName: string; readonly topicId: string }
+
+/** Describes a group of the type `consumer`. `topics` has the topics by the ids of their streams. */
+function assignmentsOf(group: KafkaGroupView, topics: ReadonlyMap<number, Topic>) {
   const listed = (ids: Iterable<PartitionId>) => ({
     topicPartitions: [...partitionsByStream(ids)].flatMap(([id, partitions]) =>
-      names.has(id) ? { topicId: topicIdOf(context, { id }), topicName: names.get(id), partitions } : [],
+      topics.has(id) ? { ...topics.get(id), partitions } : [],
     ),
   })
   const members = [...group.members.values()].map((member) => {

@@ -8,6 +8,8 @@ import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { ByteWriter } from '../../../record-batches/bytes.ts'
 import { StructureWriter } from '../codec/structures.ts'
 import type { Field } from '../codec/types.ts'
+import type { RequestContext } from '../request-context.ts'
+import { topicIdOf } from '../topics/names.ts'
 
 /** Version 0 of a classic consumer's assignment, which all clients can read. */
 const CLASSIC_ASSIGNMENT: readonly Field[] = [
@@ -33,6 +35,19 @@ export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, numb
   }
   for (const partitions of byStream.values()) partitions.sort((a, b) => a - b)
   return byStream
+}
+
+/** Returns the assignment for a ConsumerGroupHeartbeat response, without the topics that have been deleted. */
+export function assignedTopics(
+  context: RequestContext,
+  { streams }: GroupAssignmentView,
+  ids: Iterable<PartitionId>,
+): { topicId: string; partitions: number[] }[] {
+  const byStream = partitionsByStream(ids)
+  return [...streams].flatMap(([name, { id }]) => {
+    const stream = byStream.has(id) ? context.view.streamMetadata(name) : undefined
+    return stream?.id === id ? { topicId: topicIdOf(context, stream), partitions: byStream.get(id)! } : []
+  })
 }
 
 /** Encodes the assignment for a SyncGroup response. */

@@ -27,8 +27,8 @@ import type { Request, Response } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { refusal } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { streamNameOf, topicIdOf } from '../topics/names.ts'
-import { partitionsByStream } from './assignments.ts'
+import { streamIdIn, streamNameOf } from '../topics/names.ts'
+import { assignedTopics } from './assignments.ts'
 import { currentGroup, groupErrors, permittedGroup, send, shortened } from './commands.ts'
 import { outdatedSubscription, type ResolvedSubscription, resolveSubscription } from './subscriptions.ts'
 
@@ -108,15 +108,12 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   })
   // After an error or a timeout, a client repeats all fields, and gets its assignment again.
   const isKnown = last !== undefined && request.rebalanceTimeoutMs < 0 && isSameList(last.assigned, assigned)
-  const topicPartitions = Array.from(partitionsByStream(isKnown ? [] : assigned), ([id, partitions]) => {
-    return { topicId: topicIdOf(context, { id }), partitions }
-  })
   const intervalMs = isReconciled(membership, group.generation) ? INTERVAL_MS_MAX : RECONCILING_INTERVAL_MS
   return {
     memberId: member.id,
     memberEpoch: membership.epoch,
     heartbeatIntervalMs: Math.min(intervalMs, Math.floor(sessionMsOf(context) / HEARTBEATS_PER_SESSION)),
-    assignment: isKnown ? null : { topicPartitions },
+    assignment: isKnown ? null : { topicPartitions: assignedTopics(context, group.assignment!, assigned) },
   }
 }
 
@@ -143,7 +140,7 @@ async function reconcile(
     return new Set()
   }
   const { group, member, membership } = findMember(context, identity, epoch)
-  const mayConsume = request.topicPartitions === null ? last?.mayConsume : reportedBy(request, context, membership)
+  const mayConsume = request.topicPartitions === null ? last?.mayConsume : reportedBy(request, membership)
   const hasRevoked =
     epoch === membership.epoch && [...membership.revoking.keys()].every((id) => mayConsume?.has(id) === false)
   const isChanged =
@@ -181,11 +178,10 @@ async function changedSubscription(
  * Returns those of the member's partitions that the request lists. Throws KafkaError if the client has missed an epoch
  * and also lists other partitions.
  */
-function reportedBy(request: Heartbeat, context: RequestContext, membership: MembershipView): Set<PartitionId> {
+function reportedBy(request: Heartbeat, membership: MembershipView): Set<PartitionId> {
   const owned = new Set([...membership.assigned.keys(), ...membership.revoking.keys()])
-  const streamIds = new Map(Array.from(partitionsByStream(owned).keys(), (id) => [topicIdOf(context, { id }), id]))
   const listed = request.topicPartitions!.flatMap(({ topicId, partitions }) =>
-    partitions.map((partition) => partitionIdOf(streamIds.get(topicId) ?? 0, partition)),
+    partitions.map((partition) => partitionIdOf(streamIdIn(topicId), partition)),
   )
   const reported = listed.filter((id) => owned.has(id))
   if (request.memberEpoch === membership.epoch || reported.length === listed.length) return new Set(reported)

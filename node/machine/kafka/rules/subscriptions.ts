@@ -7,8 +7,7 @@ import {
   sortedSet,
   subscribedStreams,
 } from '../../../../wire/model/kafka/group-assignment.ts'
-import { limitRejection } from '../../base/cluster-limits.ts'
-import { excess } from '../../commands/result.ts'
+import { excess, limitRejection } from '../../commands/result.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'

@@ -17,8 +17,8 @@ import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
-import { drawCleanerFrames } from './cleaner.ts'
 import { Consumers } from '../groups/consumers.ts'
+import { drawCleanerFrames } from './cleaner.ts'
 import { labelOf, OPENING, opening, ProducerClient } from './client.ts'
 
 /**
