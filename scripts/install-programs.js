@@ -6,7 +6,7 @@
  * |------------|--------------------------------------------|---------------------------------------------------------|
  * | none       | `test:programs`, `test:dashboard`, jepsen  | Debian's packages, by apt-get                           |
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
- * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 from Maven Central, by mvn                    |
+ * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
  */
@@ -51,6 +51,8 @@ const needs = [
 const RABBITMQ_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rabbitmq')
 /** test/differential/kafka/broker.ts takes the jars from `libs` in this folder. */
 const KAFKA_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/kafka-4.4.0')
+/** test/differential/kafka/mirror-maker.test.ts does the same with this one. */
+const MIRROR_MAKER_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/mirror-maker-4.1.0')
 /** test/differential/sqs/moto.ts runs the Python of this virtual environment. */
 const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
 /** test/differential/redis/server.ts runs the server in this folder. */
@@ -94,9 +96,14 @@ function installFromCondaForge(version, folder, isInstalled, advice) {
   exit(`micromamba has not installed ${version}: ${error?.message ?? `exit code ${status}`}. ${advice}`)
 }
 
-/** The jars get their place only when all are there. The second one lets Kafka log why it does not start. */
 function installKafka() {
-  const file = (name) => path.join(KAFKA_FOLDER, name)
+  installKafkaJars('kafka_2.13', '4.4.0', KAFKA_FOLDER)
+  installKafkaJars('connect-mirror', '4.1.0', MIRROR_MAKER_FOLDER)
+}
+
+/** The jars get their place only when all are there. The second one lets the program log why it does not start. */
+function installKafkaJars(module, release, folder) {
+  const file = (name) => path.join(folder, name)
   if (existsSync(file('libs'))) return
   const artifact = (group, name, version) =>
     `<groupId>${group}</groupId><artifactId>${name}</artifactId><version>${version}</version>`
@@ -104,14 +111,14 @@ function installKafka() {
     '<project><modelVersion>4.0.0</modelVersion>',
     artifact('meshmq', 'differential', '1'),
     '<dependencies>',
-    `<dependency>${artifact('org.apache.kafka', 'kafka_2.13', '4.4.0')}</dependency>`,
+    `<dependency>${artifact('org.apache.kafka', module, release)}</dependency>`,
     `<dependency>${artifact('org.slf4j', 'slf4j-simple', '1.7.36')}</dependency>`,
     '</dependencies></project>',
   ]
-  mkdirSync(KAFKA_FOLDER, { recursive: true })
+  mkdirSync(folder, { recursive: true })
   writeFileSync(file('pom.xml'), project.join('\n'))
   const args = ['--quiet', '--batch-mode', 'dependency:copy-dependencies', '-DoutputDirectory=incomplete']
-  const { status, error } = spawnSync('mvn', args, { cwd: KAFKA_FOLDER, stdio: ['ignore', 'inherit', 'inherit'] })
+  const { status, error } = spawnSync('mvn', args, { cwd: folder, stdio: ['ignore', 'inherit', 'inherit'] })
   if (status === 0) return renameSync(file('incomplete'), file('libs'))
   exit(`mvn has not installed Kafka: ${error?.message ?? `exit code ${status}`}. Install Maven, and Java 17 or later.`)
 }

@@ -10,10 +10,11 @@ import { poll } from './side.ts'
 
 /** Where scripts/install-programs.js puts Kafka. */
 const JARS = path.resolve(import.meta.dirname, '../../../node_modules/.cache/kafka-4.4.0/libs')
-const JAVA_OPTIONS = [
-  ...['-cp', path.join(JARS, '*'), '-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'],
+export const javaOptions = (jars: string) => [
+  ...['-cp', path.join(jars, '*'), '-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'],
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=error',
 ]
+const JAVA_OPTIONS = javaOptions(JARS)
 const CLUSTER_ID = 'bWVzaG1xLWRpZmYtdGVzdA'
 const DAY_MS = 86_400_000
 const BARRIER = 'barrier'
