@@ -190,12 +190,12 @@ describe('a query', () => {
     expect(socket.failures).toEqual([broken])
   })
 
-  it.each(['queues', 'streams'])('for %s ends a page after 5,000 partitions', async (what) => {
+  it.each(['queues', 'streams'])('for %s ends a page after 2,000 partitions', async (what) => {
     const { world, ask, answers } = asking()
     const client = world.open()
     world.machine.raise(MACHINE_VERSION)
     for (let i = 0; i < 7; i++) {
-      client.control({ type: 'declareStream', stream: `s${i}`, retention: {}, partitions: 1_000 })
+      client.control({ type: 'declareStream', stream: `s${i}`, retention: {}, partitions: 400 })
       client.control({ type: 'declareGroup', stream: `s${i}`, queue: `s${i}.group` })
     }
     const next = what === 'streams' ? 's4' : 's4.group'

@@ -197,13 +197,13 @@ export class KafkaConnection {
         )
       }
       const response = await this.#handle(request, isLarge, admitNext)
-      return response === undefined ? [] : encodeResponse(request.name, request, response)
+      return response === undefined ? [] : await encodeResponse(request.name, request, response)
     }
     const { key, version, correlationId } = request
     if (key !== apis.ApiVersions.key) throw new ProtocolError(`version ${version} of the API ${key} is not supported`)
     // Like Kafka, list only the versions of ApiVersions. The client then asks again, and names its library.
     const refusal = { errorCode: Code.unsupportedVersion, apiKeys: apiKeys.filter(({ apiKey }) => apiKey === key) }
-    return encodeResponse('ApiVersions', { version: 0, correlationId }, refusal)
+    return await encodeResponse('ApiVersions', { version: 0, correlationId }, refusal)
   }
 
   async #handle(

@@ -76,7 +76,7 @@ const PAGE_BYTES_MAX = 1024 * 1024
 /** The most streams in a page, which bounds the time that it takes. */
 const PAGE_STREAMS_MAX = 1_000
 /** A page also ends before its rows describe more partitions than this, for the same reason. */
-const PAGE_PARTITIONS_MAX = 5_000
+const PAGE_PARTITIONS_MAX = 2_000
 /** The most consumers in one answer to the query `consumers`. */
 const CONSUMERS_MAX = 1_000
 /** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
@@ -503,10 +503,7 @@ function* exchangeRows(machine: Machine, permissions: QueryPermissions, after = 
   }
 }
 
-/**
- * Yields the rows of the query `consumerGroups`. A row has all streams of one Kafka or Redis group, so that no group is
- * split across two pages of the listing.
- */
+/** Yields the rows of the query `consumerGroups`. A row has some or all streams of one Kafka or Redis group. */
 function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { name, after }: Query): Iterable<Listed> {
   for (const all of machine.consumerGroups.stats(after, name || undefined)) {
     const row = all.filter(({ group, stream }) => permissions.seesOffsets(group, stream))
@@ -515,7 +512,7 @@ function* consumerGroupRows(machine: Machine, permissions: QueryPermissions, { n
       bytes += STATS_BYTES_MIN + group.length + stream.length + ROUTE_BYTES_MIN * offsets.length
       partitions += offsets.length
     }
-    if (row.length > 0) yield { name: row[0]!.group, row, bytes, partitions }
+    if (row.length > 0) yield { name: machine.consumerGroups.cursorAfter(row.at(-1)!), row, bytes, partitions }
   }
 }
 

@@ -4,23 +4,35 @@ import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import { protocolLags } from '../protocols.ts'
 import type { State } from '../state/state.ts'
 
+/** A group may read thousands of streams, so its rows are computed in parts of this size. */
+const PART_STREAMS = 500
+/** Separates the group from the stream in a cursor. No name has this character. */
+const SEPARATOR = '\0'
+
+/** Returns the `after` with which `consumerGroupStats` continues behind this row. */
+export function consumerGroupCursor({ group, stream }: ConsumerGroupStats): string {
+  return group + SEPARATOR + stream
+}
+
 /**
- * Yields the lag statistics of each Kafka or Redis group whose name comes after `after`, in the order of names: one row
- * for each of its streams, or just for the stream `only`. Entries may be applied between two groups.
+ * Yields the lag statistics of the Kafka and Redis groups, in the order of names: one row for each stream of a group,
+ * or just for the stream `only`. `after` is a cursor or a group's name. Entries may be applied between two parts.
  */
 export function* consumerGroupStats(state: State, after = '', only?: string): Generator<ConsumerGroupStats[]> {
   const protocols = protocolLags.map((lagsOf) => lagsOf(state))
   const names = new Set(protocols.flatMap(({ groups }) => [...groups]))
-  for (const name of [...names].filter((each) => each > after).sort()) {
-    const rows = new Map<string, ConsumerGroupStats>()
-    for (const lags of protocols) {
-      for (const stream of lags.streamsOf(name)) {
-        if (stream !== (only ?? stream)) continue
-        const [other, row] = [rows.get(stream), lags.statsOf(name, stream)]
-        rows.set(stream, other === undefined ? row : merged(other, row))
-      }
+  const [afterGroup = '', afterStream] = after.split(SEPARATOR)
+  for (const name of [...names].filter((each) => each >= afterGroup).sort()) {
+    let last = name === afterGroup ? afterStream : ''
+    while (last !== undefined) {
+      const isWanted = (stream: string) => stream > last! && stream === (only ?? stream)
+      const streams = protocols.map((lags) => new Set([...lags.streamsOf(name)].filter(isWanted)))
+      const part = [...new Set(streams.flatMap((each) => [...each]))].sort().slice(0, PART_STREAMS)
+      yield part.map((stream) =>
+        protocols.flatMap((lags, i) => (streams[i]!.has(stream) ? lags.statsOf(name, stream) : [])).reduce(merged),
+      )
+      last = part[PART_STREAMS - 1]
     }
-    yield [...rows.keys()].sort().map((stream) => rows.get(stream)!)
   }
 }
 

@@ -7,7 +7,7 @@ import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { GroupStats, StreamCounts, StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
 import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
-import { consumerGroupStats } from '../queries/consumer-groups.ts'
+import { consumerGroupCursor, consumerGroupStats } from '../queries/consumer-groups.ts'
 import { planCopies } from '../queries/dead-letter-copies.ts'
 import { groupStatsOf, planBackfill, planScan } from '../queries/groups.ts'
 import { PartitionView } from '../queries/partitions.ts'
@@ -170,6 +170,7 @@ export class StreamGroupsView extends View {
 /** Read-only access to Kafka's consumer groups. `stats` also covers the consumer groups of Redis. */
 export class ConsumerGroupsView extends View {
   readonly stats = this.query(consumerGroupStats)
+  readonly cursorAfter = consumerGroupCursor
   /** The machine time of the last heartbeat of the member with this number. Undefined if there is no such member. */
   readonly memberHeardMs = this.query(
     (state, number: number) => kafkaOf(state).consumerGroups.members.get(number)?.heardMs,

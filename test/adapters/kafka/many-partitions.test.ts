@@ -48,6 +48,9 @@ it('A group commits and deletes the offsets of all topics at once', async () => 
   const committed = await client.call('OffsetCommit', { groupId, generationIdOrMemberEpoch: -1, topics: offsets })
   expect(codesOf(committed.topics)).toEqual(allSucceeded)
   expect(await committedOffsets(client, groupId)).toEqual([...names.keys()])
+  // The group's rows fill several pages of the listing.
+  const rows = await (await mesh().client('n1')).admin.consumerGroups()
+  expect(rows.filter(({ group }) => group === groupId).map(({ stream }) => stream)).toEqual(names)
   expect(codesOf((await client.call('OffsetDelete', { groupId, topics: offsets })).topics)).toEqual(allSucceeded)
   expect(await committedOffsets(client, groupId)).toEqual(names.map(() => -1))
 })

@@ -1,5 +1,7 @@
 /** Decodes requests and encodes responses, with their headers. */
 import { clusterLimits } from '../../../../wire/model/cluster-limits.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { apis } from './specification.ts'
 import { type ElementLimits, type Layout, StructureReader, StructureWriter } from './structures.ts'
@@ -63,11 +65,11 @@ export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
 /**
  * Encodes a response as the buffers of one size-prefixed frame. Record batches are separate buffers, and not copied.
  */
-export function encodeResponse<Name extends ApiName>(
+export async function encodeResponse<Name extends ApiName>(
   name: Name,
   { version, correlationId }: Omit<RequestHeader, 'key'>,
   body: Response<Name>,
-): Buffer[] {
+): Promise<Buffer[]> {
   const layout = layoutOf(name, version)
   const out = new ByteWriter()
   const records: { readonly at: number; readonly bytes: Buffer }[] = []
@@ -76,7 +78,10 @@ export function encodeResponse<Name extends ApiName>(
   // The ApiVersions response never has a flexible header: its client does not know the supported versions yet.
   if (layout.isFlexible && name !== 'ApiVersions') out.uvarint(0)
   const onRecords = (bytes: Buffer) => void (bytes.length > 0 && records.push({ at: out.at, bytes }))
-  new StructureWriter(out, layout, onRecords).write(apis[name].response, body)
+  await runInTimeSlices(
+    systemClock,
+    new StructureWriter(out, layout, onRecords).writeInSteps(apis[name].response, body),
+  )
   const { written } = out
   written.writeInt32BE(records.reduce((sum, { bytes }) => sum + bytes.length, written.length - 4))
   const parts = records.flatMap(({ at, bytes }, i) => [written.subarray(records[i - 1]?.at ?? 0, at), bytes])

@@ -177,22 +177,47 @@ export class StructureWriter {
     this.#structure(inVersion(fields, this.#layout.version), structure)
   }
 
-  #structure(fields: readonly VersionedField[], structure: Readonly<Record<string, unknown>>): void {
-    let tags = 0
-    for (const field of fields) {
-      if (field.tag !== undefined) tags++
+  /** Like `write`, but yields after each element of the outermost arrays, which may list thousands of topics. */
+  *writeInSteps(fields: readonly Field[], structure: Readonly<Record<string, unknown>>): Generator<undefined, void> {
+    const current = inVersion(fields, this.#layout.version)
+    for (const field of current) {
       if (!field.isPresent) continue
-      const given = structure[field.name]
-      // An absent error message must be null, because clients treat an empty string as an error.
-      const value = given !== undefined ? given : field.name === 'errorMessage' ? null : initialOf(field)
-      if (isNullableStructure(field)) {
-        this.#out.int(1, value === null ? -1 : 1)
-        if (value !== null) this.#field(field, value)
-      } else if (value !== null) this.#field(field, value)
-      else if (field.isNullable) this.#length(-1, field.type === 'string' && !field.isArray ? 2 : 4)
-      else this.#field(field, emptyOf(field))
+      const value = structure[field.name]
+      if (!Array.isArray(value)) {
+        this.#optional(field, value)
+        continue
+      }
+      this.#length(value.length, 4)
+      for (const element of value) {
+        this.#element(field, element)
+        yield
+      }
     }
-    if (this.#layout.isFlexible) this.#out.uvarint(tags)
+    this.#tags(current, structure)
+  }
+
+  #structure(fields: readonly VersionedField[], structure: Readonly<Record<string, unknown>>): void {
+    for (const field of fields) if (field.isPresent) this.#optional(field, structure[field.name])
+    this.#tags(fields, structure)
+  }
+
+  /** Writes a field whose value may be undefined or null. */
+  #optional(field: VersionedField, given: unknown): void {
+    // An absent error message must be null, because clients treat an empty string as an error.
+    const value = given !== undefined ? given : field.name === 'errorMessage' ? null : initialOf(field)
+    if (isNullableStructure(field)) {
+      this.#out.int(1, value === null ? -1 : 1)
+      if (value !== null) this.#field(field, value)
+    } else if (value !== null) this.#field(field, value)
+    else if (field.isNullable) this.#length(-1, field.type === 'string' && !field.isArray ? 2 : 4)
+    else this.#field(field, emptyOf(field))
+  }
+
+  #tags(fields: readonly VersionedField[], structure: Readonly<Record<string, unknown>>): void {
+    if (!this.#layout.isFlexible) return
+    let tags = 0
+    for (const field of fields) if (field.tag !== undefined) tags++
+    this.#out.uvarint(tags)
     if (tags > 0) for (const field of fields) this.#tagged(field, structure[field.name])
   }
 

@@ -114,7 +114,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
       const { view } = context
       const isUnstable = (stream: string, partition: number) =>
         request.requireStable && name !== undefined && view.isCommitting(name, stream, partition) === true
-      return { topics: committedOf(context, group, topics, isUnstable) }
+      return { topics: await committedOf(context, group, topics, isUnstable) }
     }, groupErrors)
   if (context.version >= GROUPS_FROM) {
     const requested = [...new Map(request.groups.map((each) => [each.groupId, each])).values()]
@@ -228,7 +228,7 @@ function committedOf(
     const topic = topicOf(stream)
     if (topic !== undefined && view.may('read stream', stream)) wanted.set(topic, new Set(partitions.keys()))
   }
-  return [...wanted].map(([name, numbers]) => {
+  return mapInSlices([...wanted], ([name, numbers]) => {
     const stream = streamNameOf(name)
     const isForbidden = stream !== undefined && !view.may('read stream', stream)
     const offsets = stream === undefined || isForbidden ? undefined : group?.offsets.get(stream)

@@ -23,12 +23,12 @@ export function streamCountsOf(stream: Stream): StreamCounts {
 export function definedStreams(state: State): DefinedStream[] {
   return [...state.streams.keys()].sort().map((name) => {
     const stream = state.streams.get(name)!
-    const { retention, amqp } = streamCountsOf(stream)
+    const { retention, amqp } = stream
     const sources = boundTo(state, stream)
     return {
       stream: name,
       // An import must not reserve what the store has not, so such a limit is left out.
-      retention: stream.usage.reservesBytes ? retention : 'latest',
+      retention: stream.usage.reservesBytes ? limitsOf(retention) : 'latest',
       partitions: stream.partitions.length,
       bindings: [...stream.bindings].sort(),
       ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
