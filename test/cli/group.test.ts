@@ -92,6 +92,22 @@ it('shows the lag of a consumer group, as the metrics do', async () => {
   expect(metrics).toMatch(/^meshmq_group_lag_messages\{stream="orders",consumer_group="billing".*\} 3$/m)
 })
 
+it("shows a rebalance of Kafka's consumer protocol with the states of release 0.3.0", async () => {
+  const [raw, group] = [RawClient.of(client), 'shipping']
+  const offsets = [{ stream: 'orders', partition: 0, offset: 1, metadata: '' }]
+  const subscription = { topics: ['orders'], regex: '', matches: [] }
+  const join = { epoch: 0, client: '', host: '', sessionTimeoutMs: 3_600_000, rebalanceTimeoutMs: 3_600_000 }
+  for (const member of ['a', 'b'])
+    await raw.command({ type: 'reconcileGroupMember', group, member, subscription, ...join })
+  await raw.command({ type: 'commitOffsets', group, member: 'a', generation: 2, offsets })
+  await raw.command({ type: 'releaseGroupMember', group, member: 'b', epoch: 4 })
+  expect(await linesOf('lag', 'orders', group)).toEqual(
+    expect.arrayContaining(['state joining', 'consumers 1', 'lag 3']),
+  )
+  const metrics = await (await fetch(`${cluster.url('n1').replace('ws', 'http')}/metrics`)).text()
+  expect(metrics).toMatch(/^meshmq_group_lag_messages\{stream="orders",consumer_group="shipping".*\} 3$/m)
+})
+
 it('seeks only to a place that is named, and not in a dry run', async () => {
   const group = orders.group('g')
   await group.declare({ start: 'new' })

@@ -10,13 +10,16 @@ export const HEARTBEAT_REPORT_MS = 1_000
 
 /**
  * The state of a consumer group. A rebalance has two phases: in `joining` the group waits for all members to join
- * again, and in `syncing` for the assignments of its leader. With Kafka's `group.protocol=consumer`, the phases are
- * `assigning`, until the cluster has computed a new assignment, and `reconciling`, until all members have adopted it.
+ * again, and in `syncing` for the assignments of its leader. With Kafka's `group.protocol=consumer`, a group is
+ * `joining` until the cluster has computed a new assignment, and `syncing` until all members have adopted it.
  */
-export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable' | 'assigning' | 'reconciling'
+export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
+
+/** Kafka has names of its own for the two phases of a group of the type `consumer`. */
+export type KafkaGroupState = ConsumerGroupState | 'assigning' | 'reconciling'
 
 /** All states of a Kafka group. Never reorder this list: checkpoints store indexes into it. */
-export const consumerGroupStates: readonly ConsumerGroupState[] = [
+export const consumerGroupStates: readonly KafkaGroupState[] = [
   'empty',
   'joining',
   'syncing',
@@ -200,7 +203,7 @@ export interface MemberView {
 /** A Kafka group in the node's replica. The object changes as entries are applied. */
 export interface KafkaGroupView {
   readonly name: string
-  readonly state: ConsumerGroupState
+  readonly state: KafkaGroupState
   /** In a group of the type `consumer`, this is the group epoch. */
   readonly generation: number
   /** Defined if the group has the type `consumer`. */

@@ -32,7 +32,7 @@ function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
   return {
     group: group.name,
     stream: stream.name,
-    state: group.state,
+    state: group.state === 'assigning' ? 'joining' : group.state === 'reconciling' ? 'syncing' : group.state,
     members: group.members.size,
     lag: unread.reduce((sum, count) => sum + count, 0),
     unread,

@@ -1,5 +1,5 @@
 /** The requests that list, describe and delete groups. A user sees only the groups that it may read or configure. */
-import { type ConsumerGroupState, isClassic, type KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
+import { isClassic, type KafkaGroupState, type KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import { electAssignor, type PartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
@@ -12,7 +12,7 @@ import { partitionsByStream } from './assignments.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
 import { metadataOf } from './members.ts'
 
-const stateNames: Readonly<Record<ConsumerGroupState, string>> = {
+const stateNames: Readonly<Record<KafkaGroupState, string>> = {
   empty: 'Empty',
   joining: 'PreparingRebalance',
   syncing: 'CompletingRebalance',

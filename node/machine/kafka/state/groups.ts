@@ -1,7 +1,7 @@
 /** The state of Kafka's consumer groups (wire/model/consumer-group.ts). The rules are in ../rules/. */
 
 import type {
-  ConsumerGroupState,
+  KafkaGroupState,
   KafkaGroupView,
   MemberProtocol,
   MemberView,
@@ -37,7 +37,7 @@ export class KafkaGroup implements KafkaGroupView {
   readonly name: string
   /** The user toward whose quotas the group and its offsets count. Empty if there is none. */
   readonly creator: string
-  state: ConsumerGroupState = 'empty'
+  state: KafkaGroupState = 'empty'
   generation = 0
   protocolType = ''
   protocol = ''
