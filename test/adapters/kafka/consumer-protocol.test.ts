@@ -1,15 +1,18 @@
 /** Groups with `group.protocol=consumer`. The differential test compares the errors of invalid requests with Kafka's. */
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../client/index.ts'
 import type { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
+import { restoreNode } from '../../../node/index.ts'
+import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { classicAssignment, classicSubscription } from '../../support/kafka-metadata.ts'
 import { KAFKA, newName, useCluster, wireClientOf } from './cluster.ts'
 import { TestConsumer } from './group-consumer.ts'
 import { TestMember } from './group-member.ts'
 
-const mesh = useCluster(1, { tokens: ['master'], kafka: { ...KAFKA.kafka, consumerSessionTimeoutMs: 1_800_000 } })
+const options = { tokens: ['master'], kafka: { ...KAFKA.kafka, consumerSessionTimeoutMs: 1_800_000 } }
+const mesh = useCluster(1, options)
 
 let root: Client
 let client: WireClient
@@ -18,8 +21,8 @@ let name: string
 let a: TestConsumer
 let b: TestConsumer
 
-async function connect(user = 'root', password = 'master'): Promise<WireClient> {
-  const connection = await wireClientOf(mesh())
+async function connect(user = 'root', password = 'master', to = mesh()): Promise<WireClient> {
+  const connection = await wireClientOf(to)
   expect(await connection.logIn(user, password)).toBe(0)
   return connection
 }
@@ -38,7 +41,7 @@ it('A partition moves when its owner reports the revocation, and all listings sh
   const delayed = Object.assign(new TestConsumer(await connect(), name, 'a'), { epoch: a.epoch })
   expect([await a.heartbeat(), await a.heartbeat({ topicPartitions: null })]).toEqual([[[0]], [[0]]])
   expect([await delayed.heartbeat(), await b.heartbeat()]).toEqual([[[0]], []])
-  expect(await root.admin.consumerGroups({ stream: name })).toMatchObject([{ state: 'reconciling', members: 2 }])
+  expect(await root.admin.consumerGroups({ stream: name })).toMatchObject([{ state: 'syncing', members: 2 }])
   expect([await a.heartbeat(), await b.heartbeat(), (await a.describe()).groupState]).toEqual([[[0]], [[1]], 'Stable'])
   const listed = async (type: string) =>
     (await client.call('ListGroups', { typesFilter: [type] })).groups.some(({ groupId }) => groupId === name)
@@ -78,6 +81,79 @@ it('A regular expression matches whole names that the user may read, and follows
   expect(await a.heartbeat()).toEqual([[0, 1, 2]])
   await client.call('DeleteTopics', { topics: [{ name: `${name}.new` }] })
   expect(await a.heartbeat()).toEqual([])
+})
+
+describe('A topic that a response omits while its member still revokes other partitions', () => {
+  let other: string
+
+  beforeEach(async () => {
+    other = newName()
+    await client.createTopic(other)
+    await a.join([name, other])
+    await b.join([name])
+    expect(await a.heartbeat()).toEqual([[0], [0]])
+  })
+
+  /** As after a timeout, this heartbeat asks for the whole assignment. It confirms no revocation. */
+  const repeated = { rebalanceTimeoutMs: 3_600_000, topicPartitions: null }
+
+  it('is assigned again when the member subscribes to it again', async () => {
+    expect(await a.heartbeat({ ...repeated, subscribedTopicNames: [name] })).toEqual([[0]])
+    await a.heartbeat({ subscribedTopicNames: [name, other] })
+    expect([await a.heartbeat(), await b.heartbeat()]).toEqual([[[0], [0]], [[1]]])
+  })
+
+  it('needs no second report of its revocation after it was deleted', async () => {
+    await client.call('DeleteTopics', { topics: [{ name: other }] })
+    expect([await a.heartbeat(repeated), await a.heartbeat()]).toEqual([[[0]], [[0]]])
+    await a.heartbeat({ topicPartitions: null })
+    expect([await b.heartbeat(), (await a.describe()).groupState]).toEqual([[[1]], 'Stable'])
+  })
+})
+
+it('A topic that is created again is revoked under its old id, and assigned under its new one', async () => {
+  await a.join([name])
+  const topicPartitions = a.assigned
+  await client.call('DeleteTopics', { topics: [{ name }] })
+  const { topicId } = await client.createTopic(name, 2)
+  expect([await a.heartbeat(), await a.heartbeat({ topicPartitions })]).toEqual([[], []])
+  await a.heartbeat()
+  expect(a.assigned).toEqual([{ topicId, partitions: [0, 1] }])
+})
+
+it('A restored topic is assigned and revoked under the id that it had before the backup', async () => {
+  await a.join([name])
+  const topicPartitions = a.assigned
+  const restored = closeAfterTest(await TestMesh.prepare(options, 1))
+  const place = { id: 'n1', cluster: { n1: restored.url('n1') }, dataDir: restored.dataDir('n1') }
+  await restoreNode({ file: root.admin.backup(), ...place })
+  await (await restored.startNode('n1')).ready()
+  a.client = b.client = await connect('root', 'master', restored)
+  await a.join([name])
+  expect(a.assigned).toEqual(topicPartitions)
+  await b.join([name])
+  await a.heartbeat()
+  expect([await a.heartbeat({ topicPartitions }), await b.heartbeat()]).toEqual([[[0]], []])
+  expect([await a.heartbeat(), await b.heartbeat()]).toEqual([[[0]], [[1]]])
+})
+
+it('A transaction with an epoch of its own commits offsets only for partitions that the member still owns', async () => {
+  const transactionalId = name
+  const given = await client.call('InitProducerId', { transactionalId, transactionTimeoutMs: 900_000 })
+  const producer = { transactionalId, producerId: given.producerId, producerEpoch: given.producerEpoch }
+  await a.join([name])
+  const member = a.commitOf(name)
+  const commit = async (partitionIndex: number, committedOffset: number) => {
+    const topics = [{ name, partitions: [{ partitionIndex, committedOffset }] }]
+    const response = await client.call('TxnOffsetCommit', { ...producer, ...member, topics }, 5)
+    return response.topics[0]!.partitions[0]!.errorCode
+  }
+  await b.join([name])
+  expect([await a.heartbeat(), await commit(1, 5)]).toEqual([[[0]], 0])
+  expect([await a.heartbeat(), await commit(1, 6), await commit(0, 7)]).toEqual([[[0]], Code.illegalGeneration, 0])
+  await client.call('EndTxn', { ...producer, committed: true }, 5)
+  expect(await commit(0, 8)).toBe(Code.invalidProducerEpoch)
+  expect(await root.admin.consumerGroups({ stream: name })).toMatchObject([{ offsets: [{ offset: 7 }, { offset: 5 }] }])
 })
 
 it('A classic member gets its partitions from the cluster, and leads again when it is alone', async () => {

@@ -37,16 +37,23 @@ export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, numb
   return byStream
 }
 
-/** Returns the assignment for a ConsumerGroupHeartbeat response, without the topics that have been deleted. */
+/** The names of a group's streams by their ids, so that a heartbeat need not visit the streams of other members. */
+const streamNames = new WeakMap<GroupAssignmentView['streams'], ReadonlyMap<number, string>>()
+
+/**
+ * Returns the assignment for a ConsumerGroupHeartbeat response. It omits the topics that have been deleted, that the
+ * user may no longer see, or that no member subscribes to any more.
+ */
 export function assignedTopics(
   context: RequestContext,
   { streams }: GroupAssignmentView,
   ids: Iterable<PartitionId>,
 ): { topicId: string; partitions: number[] }[] {
-  const byStream = partitionsByStream(ids)
-  return [...streams].flatMap(([name, { id }]) => {
-    const stream = byStream.has(id) ? context.view.streamMetadata(name) : undefined
-    return stream?.id === id ? { topicId: topicIdOf(context, stream), partitions: byStream.get(id)! } : []
+  const names = streamNames.get(streams) ?? new Map(Array.from(streams, ([name, { id }]) => [id, name]))
+  streamNames.set(streams, names)
+  return [...partitionsByStream(ids)].flatMap(([id, partitions]) => {
+    const stream = names.has(id) ? context.view.streamMetadata(names.get(id)!) : undefined
+    return stream?.id === id ? { topicId: topicIdOf(context, stream), partitions } : []
   })
 }
 

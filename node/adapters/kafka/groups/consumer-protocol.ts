@@ -96,15 +96,17 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   const mayConsume = await reconcile(request, context, identity, last)
   const { group, member, membership } = findMember(context, identity, JOIN)
   context.host.coordinator.hear(member.number)
-  const assigned = [...membership.assigned.keys()]
-  const revoking = [...membership.revoking.keys()].filter((id) => mayConsume?.has(id))
+  // The response may omit partitions that the member still owns, so the connection remembers only those that it lists.
+  const topicPartitions = assignedTopics(context, group.assignment!, membership.assigned.keys())
+  const assigned = partitionIdsIn(topicPartitions)
+  const retained = [...(mayConsume ?? [])].filter((id) => owns(membership, id))
   answers.delete(key)
   if (answers.size === MEMBERS_PER_CONNECTION_MAX) answers.delete(answers.keys().next().value!)
   answers.set(key, {
     epoch: membership.epoch,
     subscription: membership.subscription,
     assigned,
-    mayConsume: mayConsume && new Set([...assigned, ...revoking]),
+    mayConsume: mayConsume && new Set([...assigned, ...retained]),
   })
   // After an error or a timeout, a client repeats all fields, and gets its assignment again.
   const isKnown = last !== undefined && request.rebalanceTimeoutMs < 0 && isSameList(last.assigned, assigned)
@@ -113,7 +115,7 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
     memberId: member.id,
     memberEpoch: membership.epoch,
     heartbeatIntervalMs: Math.min(intervalMs, Math.floor(sessionMsOf(context) / HEARTBEATS_PER_SESSION)),
-    assignment: isKnown ? null : { topicPartitions: assignedTopics(context, group.assignment!, assigned) },
+    assignment: isKnown ? null : { topicPartitions },
   }
 }
 
@@ -179,13 +181,18 @@ async function changedSubscription(
  * and also lists other partitions.
  */
 function reportedBy(request: Heartbeat, membership: MembershipView): Set<PartitionId> {
-  const owned = new Set([...membership.assigned.keys(), ...membership.revoking.keys()])
-  const listed = request.topicPartitions!.flatMap(({ topicId, partitions }) =>
-    partitions.map((partition) => partitionIdOf(streamIdIn(topicId), partition)),
-  )
-  const reported = listed.filter((id) => owned.has(id))
+  const listed = partitionIdsIn(request.topicPartitions!)
+  const reported = listed.filter((id) => owns(membership, id))
   if (request.memberEpoch === membership.epoch || reported.length === listed.length) return new Set(reported)
   throw new KafkaError(Code.fencedMemberEpoch, 'the member has an earlier epoch, and partitions that it no longer owns')
+}
+
+function partitionIdsIn(topics: NonNullable<Heartbeat['topicPartitions']>): PartitionId[] {
+  return topics.flatMap(({ topicId, partitions }) => partitions.map((each) => partitionIdOf(streamIdIn(topicId), each)))
+}
+
+function owns({ assigned, revoking }: MembershipView, id: PartitionId): boolean {
+  return assigned.has(id) || revoking.has(id)
 }
 
 async function leave(
