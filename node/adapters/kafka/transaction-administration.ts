@@ -1,12 +1,12 @@
 /** ListTransactions, DescribeTransactions, DescribeProducers and WriteTxnMarkers: the requests of `kafka-transactions`. */
 
 import type { PartitionProducer, TransactionDetails } from '../../../wire/model/kafka/producer.ts'
-import { Regex } from '../../../wire/model/policies/regex.ts'
 import { systemClock } from '../../base/clock.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Request } from './codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from './errors.ts'
 import { codeOf } from './groups/commands.ts'
+import { wholeNameRegex } from './groups/subscriptions.ts'
 import { offsetsOf, readErrors } from './partitions/records.ts'
 import { refusal } from './reporting.ts'
 import type { Handler, RequestContext } from './request-context.ts'
@@ -24,7 +24,7 @@ const retried: Translation = { otherwise: Code.coordinatorLoadInProgress }
 export const listTransactions: Handler<'ListTransactions'> = (request, context) =>
   attempt(async () => {
     const [states, producers] = [new Set(request.stateFilters), new Set(request.producerIdFilters)]
-    const regex = regexOf(request.transactionalIdPattern)
+    const regex = request.transactionalIdPattern ? wholeNameRegex(request.transactionalIdPattern) : undefined
     await context.catchUp()
     const [isOwn, nowMs] = [context.brokers.ownSubjects(), Date.now()]
     const found = await context.view.transactions(
@@ -52,13 +52,6 @@ export const listTransactions: Handler<'ListTransactions'> = (request, context) 
         })),
     }
   }, retried)
-
-function regexOf(pattern: string | null): Regex | undefined {
-  if (!pattern) return undefined
-  const regex = Regex.compile(`^(?:${pattern})$`)
-  if (typeof regex === 'string') throw new KafkaError(Code.invalidRegularExpression, regex)
-  return regex
-}
 
 export const describeTransactions: Handler<'DescribeTransactions'> = async ({ transactionalIds }, context) => {
   const errorCode = await codeOf(() => context.catchUp(), retried)

@@ -28,7 +28,7 @@ it('An open transaction is listed once and described, and an abort ends it in al
     return (await Promise.all(all)).flatMap(({ transactionStates }) => transactionStates)
   }
   const listed = { transactionalId, producerId, transactionState: 'Ongoing' }
-  expect(await list({ stateFilters: ['Ongoing'], transactionalIdPattern: 'test.*' })).toEqual([listed])
+  expect(await list({ stateFilters: ['Ongoing'], transactionalIdPattern: '(?i)TEST.*' })).toEqual([listed])
   for (const filters of [
     { stateFilters: ['Empty'] },
     { transactionalIdPattern: 'test' },

@@ -40,7 +40,8 @@ export async function resolveSubscription(
   { topics, regex }: Omit<ResolvedSubscription, 'matches'>,
   cost = { topics: 0 },
 ): Promise<ResolvedSubscription> {
-  const matches = regex === '' ? [] : await runInTimeSlices(systemClock, matchingStreams(context, compile(regex), cost))
+  const matches =
+    regex === '' ? [] : await runInTimeSlices(systemClock, matchingStreams(context, wholeNameRegex(regex), cost))
   return { topics, regex, matches }
 }
 
@@ -60,8 +61,8 @@ export async function outdatedSubscription(
   return undefined
 }
 
-/** As in Kafka, the expression must match the whole name. */
-function compile(source: string): Regex {
+/** Compiles an expression that, as in Kafka, must match the whole name. Throws KafkaError if it is invalid. */
+export function wholeNameRegex(source: string): Regex {
   const flags = source.startsWith('(?i)') ? '(?i)' : ''
   // The expression is first compiled alone, since the added parentheses would make `a)(b` valid.
   const alone = Regex.compile(source)
