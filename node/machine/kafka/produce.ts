@@ -27,7 +27,12 @@ import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOut
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import { transactionQuotaRejection, withReservation } from './rules/batch-quotas.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
-import { countHeldRange, extendTransaction, transactionRowsRejection } from './rules/transactions.ts'
+import {
+  countHeldRange,
+  ensureProducerQuota,
+  extendTransaction,
+  transactionRowsRejection,
+} from './rules/transactions.ts'
 import { kafkaOf } from './state/kafka.ts'
 import { partitionKey, type RememberedBatch } from './state/producers.ts'
 
@@ -91,6 +96,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
     (owner && transactionCapacityRejection(state, stream, others, count, rows)) ??
     (owner && transactionQuotaRejection(state, stream, others, ranges)) ??
+    // The producer's first batch for a partition also adds the row for its sequences.
+    (owner && ensureProducerQuota(state, owner, rows + Number(!owner.partitions.has(target.key)))) ??
     (isAdded ? extendTransaction(state, owner, [target.key]) : undefined)
   if (rejection !== undefined) return rejection
 
@@ -114,7 +121,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     if (transaction === undefined || !isStored(others)) continue
     const held = withReservation(range, others)
     transaction.held.push(held)
-    kafkaOf(state).producers.transactionRows++
+    kafkaOf(state).producers.countTransactionRows(owner!, 1)
     countHeldRange(state, held, 1)
   }
   if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)

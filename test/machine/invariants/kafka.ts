@@ -1,5 +1,6 @@
 /** The checks of the invariants about consumer groups (../invariants.ts). */
 
+import { Tally } from '../../../node/machine/base/tally.ts'
 import { dueMsOf } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
 import { partitionsIn, subscriptionCharacters } from '../../../node/machine/kafka/state/assignments.ts'
 import { charactersOf, type KafkaGroup } from '../../../node/machine/kafka/state/groups.ts'
@@ -16,7 +17,10 @@ export function* phaseViolations(state: State): Iterable<string> {
 export function* totalViolations(state: State): Iterable<string> {
   const [{ consumerGroups }, { streams }] = [kafkaOf(state), state]
   let [members, offsets, characters, tracked] = [0, 0, 0, 0]
+  const uncounted = new Tally()
+  for (const [user, count] of consumerGroups.charactersByUser) uncounted.add(user, -count)
   for (const group of consumerGroups.byName.values()) {
+    const before = characters
     const statics = group.everyone().filter(({ instance }) => instance !== undefined)
     const isIndexed =
       group.everyone().every((member) => consumerGroups.members.get(member.number) === member) &&
@@ -34,8 +38,10 @@ export function* totalViolations(state: State): Iterable<string> {
         characters += metadata.length
       }
     }
+    uncounted.add(group.creator, characters - before)
   }
-  const isCounted = offsets === consumerGroups.offsets && characters === consumerGroups.characters
+  const isCounted =
+    uncounted.size === 0 && offsets === consumerGroups.offsets && characters === consumerGroups.characters
   if (!isCounted || members !== consumerGroups.members.size || tracked !== consumerGroups.partitions) {
     yield `${members} members, ${offsets} offsets and ${characters} characters`
   }

@@ -72,7 +72,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   const { producers, consumerGroups } = kafkaOf(state)
   for (const { user, partitions, transaction } of [...producers.plain.values(), ...producers.named.values()]) {
     add(user, 'producers', 1 + partitions.size)
-    if (transaction !== undefined) add(user, 'producers', rowsOf(transaction) - transaction.held.length)
+    if (transaction !== undefined) add(user, 'producers', rowsOf(transaction))
     transaction?.held.forEach(addLogged)
   }
   for (const range of producers.committed) addLogged(range)

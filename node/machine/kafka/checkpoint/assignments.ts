@@ -82,7 +82,7 @@ export const assignmentSections = {
           ? { user, topics: [], regex, streams: [], members: 0 }
           : present(sharesWith.membership, 'membership').subscription
       member.membership = Object.assign(new Membership(), fields)
-      kafkaOf(state).consumerGroups.subscribe(member.membership, subscription)
+      kafkaOf(state).consumerGroups.subscribe(member, subscription)
     },
   }),
   subscriptionNames: table({
@@ -90,7 +90,7 @@ export const assignmentSections = {
     rows: ({ state }) => flatMap(groupsOf(state), nameRows),
     restore({ member, list, name }, { state }) {
       present(member.membership, 'membership').subscription[list].push(name)
-      kafkaOf(state).consumerGroups.characters += name.length + NAME_OVERHEAD_CHARACTERS
+      kafkaOf(state).consumerGroups.countMemberCharacters(member, name.length + NAME_OVERHEAD_CHARACTERS)
     },
   }),
   memberPartitions: table({

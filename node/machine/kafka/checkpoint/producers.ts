@@ -134,8 +134,9 @@ export const producerSections = {
         countHeldRange(into.state, range, 1)
         if (id === COMMITTED) producers.committed.push(range)
         else {
-          present(present(producers.get(id), 'producer').transaction, 'transaction').held.push(range)
-          producers.transactionRows++
+          const producer = present(producers.get(id), 'producer')
+          present(producer.transaction, 'transaction').held.push(range)
+          producers.countTransactionRows(producer, 1)
         }
       }
     },

@@ -91,7 +91,7 @@ function admit(
   const protocols = join.isPending ? [] : join.protocols
   const rejection =
     excessOfMembers(state, session, known, previous) ??
-    excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
+    excessOfCharacters(state, session.user, known, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
   if (rejection !== undefined) return rejection
 
   const group = known ?? addKafkaGroup(state, join.group, session.user)
@@ -121,7 +121,7 @@ function rejoin(context: ApplyContext, group: KafkaGroup, join: ClassicJoin): Re
   const member = group.members.get(join.member)
   const rejection =
     memberRejection(group, join) ??
-    excessOfCharacters(state, group, charactersOf(join.protocols) - charactersOf(member!.protocols))
+    excessOfCharacters(state, group.creator, group, charactersOf(join.protocols) - charactersOf(member!.protocols))
   if (member === undefined || rejection !== undefined) return rejection
   member.heardMs = state.timeMs
   // A member that missed its JoinGroup response repeats the request, which needs no rebalance. But when the leader of a
@@ -147,7 +147,7 @@ function assignAll(
   const members = [...group.members.values()]
   state.walked += members.length
   const characters = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
-  const rejection = excessOfCharacters(state, group, characters)
+  const rejection = excessOfCharacters(state, group.creator, group, characters)
   if (rejection !== undefined) return rejection
   for (const member of members) kafkaOf(state).consumerGroups.assign(member, assignments.get(member.id) ?? '')
   group.state = 'stable'

@@ -38,7 +38,7 @@ export function joinMixedGroup(
   const rejection =
     (isNew ? undefined : memberRejection(group, join)) ??
     excessOfMembers(state, session, group, previous) ??
-    excessOfCharacters(state, group, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
+    excessOfCharacters(state, session.user, group, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
   if (rejection !== undefined) return rejection
   const subscribed = readClassicSubscription(state, protocols[0]!.metadata)
   if (subscribed === undefined) return { code: 'InconsistentProtocol', message: 'the subscription is malformed' }

@@ -85,10 +85,12 @@ export function excessOfMembers(
 
 /**
  * Returns a rejection if `more` characters of member metadata, assignments and offset metadata would exceed the limit
- * for one Kafka group, or if `moreInAll`, which includes other groups of the same change, would exceed the cluster's.
+ * for one Kafka group, or if `moreInAll`, which includes other groups of the same change, would exceed the cluster's
+ * limit or the share of the group's creator. A group that does not exist yet will have the creator `user`.
  */
 export function excessOfCharacters(
   state: State,
+  user: string,
   group: KafkaGroup | undefined,
   more: number,
   moreInAll = more,
@@ -99,8 +101,19 @@ export function excessOfCharacters(
   const present = group !== undefined && more > 0 && characters + more > most ? charactersIn(state, group) : 0
   return (
     excess(present, more, most, `${what} the consumer group`) ??
-    excess(characters, moreInAll, limits.consumerGroupCharactersMax, `${what} consumer groups`)
+    excess(characters, moreInAll, limits.consumerGroupCharactersMax, `${what} consumer groups`) ??
+    excessOfShare(state, group?.creator ?? user, moreInAll)
   )
+}
+
+/** A user with a quota for Kafka groups gets half of the characters that the others have left, and so cannot use up all. */
+function excessOfShare(state: State, creator: string, more: number): Rejection | undefined {
+  const quotas = state.users.get(creator)?.quotas
+  if ((quotas?.groupMembers ?? quotas?.committedOffsets) === undefined) return undefined
+  const { characters, charactersByUser } = kafkaOf(state).consumerGroups
+  const own = charactersByUser.of(creator)
+  const share = Math.floor((limits.consumerGroupCharactersMax - (characters - own)) / 2)
+  return excess(own, more, share, `characters in the metadata and assignments of the groups of the user '${creator}'`)
 }
 
 function charactersIn(state: State, group: KafkaGroup): number {

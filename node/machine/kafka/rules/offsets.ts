@@ -238,7 +238,7 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
       characters += metadata.length - (previous?.metadata.length ?? 0)
     }
     addedCharacters += characters
-    const rejection = excessOfCharacters(state, group, characters, addedCharacters)
+    const rejection = excessOfCharacters(state, user, group, characters, addedCharacters)
     if (rejection !== undefined) return rejection
   }
   for (const [creator, count] of addedByCreator) {

@@ -84,7 +84,12 @@ export function planSubscription(
   const rejection =
     excessOfNames([...subscriptions.values()]) ??
     excess(0, countSubscribers(pools), most, 'overlaps between the subscriptions of the consumer group') ??
-    excessOfCharacters(state, group, charactersIn(distinct) - charactersIn(subscriptionsIn(group).values())) ??
+    excessOfCharacters(
+      state,
+      wanted.user,
+      group,
+      charactersIn(distinct) - charactersIn(subscriptionsIn(group).values()),
+    ) ??
     excessOfPartitions(state, group, group?.creator ?? wanted.user, partitions)
   return rejection ?? { subscriptions, streams }
 }
@@ -92,7 +97,7 @@ export function planSubscription(
 /** Applies the result of `planSubscription`, once the member is in the group. The caller must raise the group epoch. */
 export function changeSubscriptions(state: State, group: KafkaGroup, change: SubscriptionChange): void {
   const { consumerGroups } = kafkaOf(state)
-  for (const [id, each] of change.subscriptions) consumerGroups.subscribe(group.members.get(id)!.membership!, each)
+  for (const [id, each] of change.subscriptions) consumerGroups.subscribe(group.members.get(id)!, each)
   group.assignment!.setStreams(change.streams)
 }
 

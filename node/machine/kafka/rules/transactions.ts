@@ -54,9 +54,14 @@ export function extendTransaction(
 
 /** Returns a rejection unless `rows` more partitions, groups or offsets fit the cluster's limit and the user's quota. */
 export function ensureTransactionRows(state: State, producer: Producer, rows: number): Rejection | undefined {
+  return transactionRowsRejection(state, rows) ?? ensureProducerQuota(state, producer, rows)
+}
+
+/** Returns a rejection unless `rows` more rows of this producer fit its user's quota `producers`. */
+export function ensureProducerQuota(state: State, producer: Producer, rows: number): Rejection | undefined {
   // Mark the producer as used, so that `ensureQuota` does not evict this very producer.
   kafkaOf(state).producers.touch(producer, state.timeMs)
-  return transactionRowsRejection(state, rows) ?? (rows > 0 ? ensureQuota(state, producer.user, rows) : undefined)
+  return rows > 0 ? ensureQuota(state, producer.user, rows) : undefined
 }
 
 /**
@@ -92,8 +97,7 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
   const { producers } = kafkaOf(state)
   const transaction = producer.transaction!
   let work = rowsOf(transaction)
-  producers.transactionRows -= transaction.held.length
-  producers.countTransactionRows(producer, transaction.held.length - work)
+  producers.countTransactionRows(producer, -work)
   producers.active.delete(producer)
   state.timers.stop(transaction.timeout)
   producer.transaction = undefined

@@ -83,6 +83,7 @@ export class KafkaGroups {
    * Nodes use these numbers to tell the state machine which members have sent them a heartbeat.
    */
   readonly members = new Map<number, Member>()
+  readonly #groupsByMember = new Map<Member, KafkaGroup>()
   readonly membersByUser = new Tally()
   /** The partitions that groups of the type `consumer` keep track of, in all and by the creators of the groups. */
   partitions = 0
@@ -92,6 +93,8 @@ export class KafkaGroups {
   readonly offsetsByUser = new Tally()
   /** The total length of protocols, subscriptions, assignments and offset metadata, which has a limit. */
   characters = 0
+  /** The same length by the creators of the groups. */
+  readonly charactersByUser = new Tally()
   /**
    * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there
    * is no group.
@@ -108,8 +111,9 @@ export class KafkaGroups {
     else group.members.set(member.id, member)
     if (member.instance !== undefined) group.instances.set(member.instance, member)
     this.members.set(member.number, member)
+    this.#groupsByMember.set(member, group)
     this.membersByUser.add(member.user, 1)
-    this.characters += charactersOf(member.protocols) + member.assignment.length
+    this.#countCharacters(group, charactersOf(member.protocols) + member.assignment.length)
   }
 
   removeMember(group: KafkaGroup, member: Member): void {
@@ -118,12 +122,13 @@ export class KafkaGroups {
     if (member.instance !== undefined) group.instances.delete(member.instance)
     if (group.leader === member.id) group.leader = ''
     this.members.delete(member.number)
+    this.#groupsByMember.delete(member)
     this.membersByUser.add(member.user, -1)
-    this.characters -= charactersOf(member.protocols) + member.assignment.length
+    this.#countCharacters(group, -(charactersOf(member.protocols) + member.assignment.length))
     if (member.membership === undefined) return
     const { assigned, revoking, subscription } = member.membership
     for (const id of [...assigned.keys(), ...revoking.keys()]) group.assignment!.owned.delete(id)
-    this.#unsubscribe(subscription)
+    this.#unsubscribe(group, subscription)
   }
 
   /** Adds a member to a group of the type `consumer`. It takes over the subscription and partitions of `previous`. */
@@ -138,21 +143,22 @@ export class KafkaGroups {
     this.addMember(group, member, false)
   }
 
-  subscribe(membership: Membership, subscription: Subscription): void {
-    if (subscription.members++ === 0) this.characters += subscriptionCharacters(subscription)
-    this.#unsubscribe(membership.subscription)
+  subscribe(member: Member, subscription: Subscription): void {
+    const [group, membership] = [this.#groupsByMember.get(member)!, member.membership!]
+    if (subscription.members++ === 0) this.#countCharacters(group, subscriptionCharacters(subscription))
+    this.#unsubscribe(group, membership.subscription)
     membership.subscription = subscription
   }
 
-  #unsubscribe(subscription: Subscription): void {
-    if (--subscription.members === 0) this.characters -= subscriptionCharacters(subscription)
+  #unsubscribe(group: KafkaGroup, subscription: Subscription): void {
+    if (--subscription.members === 0) this.#countCharacters(group, -subscriptionCharacters(subscription))
   }
 
   /** Drops the state that only a group of the type `consumer` has. */
   makeClassic(group: KafkaGroup): void {
     if (group.assignment === undefined) return
     for (const member of group.members.values()) {
-      this.#unsubscribe(member.membership!.subscription)
+      this.#unsubscribe(group, member.membership!.subscription)
       member.membership = undefined
     }
     group.assignment = undefined
@@ -168,12 +174,12 @@ export class KafkaGroups {
   }
 
   setProtocols(member: Member, protocols: readonly MemberProtocol[]): void {
-    this.characters += charactersOf(protocols) - charactersOf(member.protocols)
+    this.countMemberCharacters(member, charactersOf(protocols) - charactersOf(member.protocols))
     member.protocols = protocols
   }
 
   assign(member: Member, assignment: string): void {
-    this.characters += assignment.length - member.assignment.length
+    this.countMemberCharacters(member, assignment.length - member.assignment.length)
     member.assignment = assignment
   }
 
@@ -181,7 +187,7 @@ export class KafkaGroups {
     const partitions = group.offsets.get(stream) ?? new Map<number, StoredOffset>()
     const previous = partitions.get(partition)
     if (previous === undefined) this.#countOffset(group, 1)
-    this.characters += metadata.length - (previous?.metadata.length ?? 0)
+    this.#countCharacters(group, metadata.length - (previous?.metadata.length ?? 0))
     group.offsets.set(stream, partitions.set(partition, { offset, metadata, progress }))
   }
 
@@ -190,9 +196,18 @@ export class KafkaGroups {
     const previous = partitions?.get(partition)
     if (partitions === undefined || previous === undefined) return
     this.#countOffset(group, -1)
-    this.characters -= previous.metadata.length
+    this.#countCharacters(group, -previous.metadata.length)
     partitions.delete(partition)
     if (partitions.size === 0) group.offsets.delete(stream)
+  }
+
+  countMemberCharacters(member: Member, change: number): void {
+    this.#countCharacters(this.#groupsByMember.get(member)!, change)
+  }
+
+  #countCharacters({ creator }: KafkaGroup, change: number): void {
+    this.characters += change
+    this.charactersByUser.add(creator, change)
   }
 
   #countOffset({ creator }: KafkaGroup, change: 1 | -1): void {

@@ -153,7 +153,7 @@ export class Producers {
     this.rowsByUser.add(user, change)
   }
 
-  /** Counts partitions, groups and offsets of the producer's open transaction. */
+  /** Counts partitions, groups, offsets and held-back ranges of the producer's open transaction. */
   countTransactionRows({ user }: Producer, change: number): void {
     this.transactionRows += change
     this.rowsByUser.add(user, change)

@@ -89,3 +89,25 @@ it("The partitions, groups and offsets of an open transaction count toward its u
     1,
   ])
 })
+
+it('A batch that adds its partition counts toward the quota of producers, and begins no transaction beyond it', () => {
+  const { world, client, send, transactional } = producerScene({ partitions: 2 })
+  const allow = (producers: number) =>
+    client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'] }, quotas: { producers } })
+  allow(4)
+  const from = world.open({ user: 'ann' })
+  const { named } = transactional('a', 60_000, from)
+  const write = (partition: number, epoch: number) => [
+    send(1, {
+      from,
+      partition,
+      producer: { id: named.producer, epoch, sequence: 0, isTransactional: true, addsPartition: true },
+    }),
+    world.machine.users.usage('ann').producers,
+  ]
+  expect([...write(0, 0), ...write(1, 0)]).toEqual([0, 3, 'LimitExceeded', 3])
+  from.control({ type: 'endTransaction', ...named, commit: true, raisesEpoch: true })
+  allow(2)
+  expect(write(0, 1)).toEqual(['LimitExceeded', 2])
+  expect(codeOf(from.control({ type: 'endTransaction', ...named, epoch: 1, commit: true }))).toBe('Precondition')
+})

@@ -11,6 +11,7 @@ import {
 } from '../../../../node/machine/base/constants.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { brokenInvariants } from '../../invariants/invariants.ts'
+import { quotaScene } from '../../quotas/scene.ts'
 import { codeOf, resultOf, typesOf, World } from '../../support/world.ts'
 import { DELETION } from './client.ts'
 import { offsetOf, plain, producerScene } from './scene.ts'
@@ -253,4 +254,23 @@ it('In machine version 5, an open transaction cannot pile up deletions of one ke
   const producer = transactional()
   const offsets = keys(5).map(() => producer.send([{ key: 'a', keyWrite: DELETION }]))
   expect(offsets).toEqual([1, 2, 3, 4, 'LimitExceeded'])
+})
+
+it("The records that a transaction holds back for other streams count toward its user's quota of producers", () => {
+  const { ann, declare, transactional, used } = quotaScene({ producers: 6 })
+  declare('copy', { bind: ['s'] })
+  const { send, end } = transactional('a', 60_000, ann)
+  expect([send(keys(4)), send(keys(3)), used('producers'), send(1)]).toEqual(['LimitExceeded', 0, 6, 'LimitExceeded'])
+  expect([end(true), used('producers')]).toEqual(['ok', 2])
+})
+
+it('The groups of a user with a quota get half of the characters that the other groups have left', () => {
+  lower({ consumerGroupCharactersMax: 100 })
+  const { ann, bob } = quotaScene({ committedOffsets: 9 })
+  const commit = (from: typeof ann, group: string, length: number) => {
+    const offsets = [{ stream: 's', partition: 0, offset: 0, metadata: 'm'.repeat(length) }]
+    return codeOf(from.control({ type: 'commitOffsets', group, member: '', generation: -1, offsets }))
+  }
+  expect([commit(bob, 'b', 60), commit(ann, 'a', 20), commit(ann, 'c', 1)]).toEqual(['ok', 'ok', 'LimitExceeded'])
+  expect([commit(bob, 'b', 80), commit(ann, 'a', 20)]).toEqual(['ok', 'ok'])
 })
