@@ -47,3 +47,16 @@ it('No batch overtakes a first one that is still on its way over another connect
   expect([await send(0, '0', await wireClientOf(mesh())), await send(1), await send(2)]).toEqual([0, 0, 0])
   expect(await read()).toEqual(['0', '1', '2'])
 })
+
+it('When the first batch is refused for good, no batch overtakes the next one that may be sent again', async () => {
+  const { create, send, read } = await scene(true)
+  const large = 'x'.repeat(200)
+  await send(0, large)
+  await create()
+  expect([await send(1, large), await send(2), await send(0, large)]).toEqual([
+    Code.messageTooLarge,
+    GAP,
+    Code.messageTooLarge,
+  ])
+  expect([await send(3), await send(2), await send(3), await read()]).toEqual([GAP, 0, 0, ['2', '3']])
+})

@@ -14,6 +14,8 @@ import type { RequestContext } from '../request-context.ts'
 
 /** The most unconfirmed batches that a connection remembers. */
 const BATCHES_MAX = 10_000
+/** An idempotent producer has at most five batches in flight for a partition. */
+const LATER_BATCHES_MAX = 4
 /** The positions of fields in the header of a record batch. */
 const At = { producerId: 43, epoch: 51, sequence: 53 } as const
 /** The errors after which no client sends the same batch again. */
@@ -36,11 +38,15 @@ interface Unconfirmed {
   readonly sequence: number
   /** Whether the client was told to send the batch again. */
   isRequested: boolean
+  /** The sequences of the later batches that may be sent again, in ascending order. */
+  later: readonly number[]
 }
 
 export interface Arrival {
   readonly key: string
   readonly producer: number
+  readonly epoch: number
+  readonly sequence: number
   readonly order: BatchProducer['order']
   /** Set if no earlier batch was unconfirmed when this one arrived. */
   readonly oldest: Unconfirmed | undefined
@@ -68,13 +74,15 @@ export class BatchOrder {
     const key = `${producer} ${partition} ${topic.length > limits.nameBytesMax ? '' : topic}`
     const known = this.#oldest.get(key)
     const isLater = known?.epoch === epoch && known.sequence < sequence
+    if (isLater && !known.later.includes(sequence))
+      known.later = [...known.later, sequence].sort((a, b) => a - b).slice(0, LATER_BATCHES_MAX)
     if (this.#oldest.size >= BATCHES_MAX) this.#hasOverflowed = true
     if (isLater || this.#hasOverflowed)
-      return { key, producer, order: isLater ? 'later' : undefined, oldest: undefined }
+      return { key, producer, epoch, sequence, order: isLater ? 'later' : undefined, oldest: undefined }
     const oldest =
-      known?.epoch === epoch && known.sequence === sequence ? known : { epoch, sequence, isRequested: false }
+      known?.epoch === epoch && known.sequence === sequence ? known : { epoch, sequence, isRequested: false, later: [] }
     this.#oldest.set(key, oldest)
-    return { key, producer, order: oldest.isRequested ? 'oldest' : undefined, oldest }
+    return { key, producer, epoch, sequence, order: oldest.isRequested ? 'oldest' : undefined, oldest }
   }
 
   confirm({ key }: Arrival): void {
@@ -82,11 +90,21 @@ export class BatchOrder {
   }
 
   /** Returns the failure for the response. `mayBegin` says whether the batch would be its producer's first one. */
-  fail({ key, oldest }: Arrival, failure: Failure, mayBegin: boolean): Failure {
+  fail({ key, epoch, sequence, oldest }: Arrival, failure: Failure, mayBegin: boolean): Failure {
+    if (FINAL.includes(failure.errorCode)) this.#forget(key, epoch, sequence)
     if (oldest === undefined || this.#oldest.get(key) !== oldest) return failure
-    if (FINAL.includes(failure.errorCode)) this.#oldest.delete(key)
     if (failure.errorCode !== Code.outOfOrderSequenceNumber || !mayBegin) return failure
     oldest.isRequested = true
     return SEND_AGAIN
+  }
+
+  /** Forgets a batch that will not be sent again. If it was the oldest one, the next batch takes its place. */
+  #forget(key: string, epoch: number, sequence: number): void {
+    const known = this.#oldest.get(key)
+    if (known?.epoch !== epoch) return
+    const [next, ...later] = known.later
+    if (known.sequence !== sequence) known.later = known.later.filter((each) => each !== sequence)
+    else if (next === undefined) this.#oldest.delete(key)
+    else this.#oldest.set(key, { epoch, sequence: next, isRequested: false, later })
   }
 }
