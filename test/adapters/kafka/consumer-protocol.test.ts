@@ -156,6 +156,19 @@ it('A transaction with an epoch of its own commits offsets only for partitions t
   expect(await root.admin.consumerGroups({ stream: name })).toMatchObject([{ offsets: [{ offset: 7 }, { offset: 5 }] }])
 })
 
+it("A regular expression may quote text, as Java's Pattern.quote does", async () => {
+  for (const suffix of ['.a-1', 'xa-1']) await client.createTopic(name + suffix)
+  expect(await a.join([], { subscribedTopicRegex: `\\\\Q|\\Q${name}.\\E[a-z]\\Q-1` })).toEqual([[0]])
+})
+
+it("A group with librdkafka's sticky assignor, whose assignments have user data, can change its protocol", async () => {
+  const old = Object.assign(new TestMember(client, name), { metadata: classicSubscription([name]) })
+  const { memberId, generationId } = await old.ask(3, 'cooperative-sticky')
+  const assignments = [{ memberId, assignment: classicAssignment([[name, [0, 1]]], [7]) }]
+  await client.call('SyncGroup', { groupId: name, memberId, generationId, assignments }, 3)
+  expect([await a.join([name]), await old.heartbeat()]).toEqual([[], Code.rebalanceInProgress])
+})
+
 it('A classic member gets its partitions from the cluster, and leads again when it is alone', async () => {
   const old = Object.assign(new TestMember(client, name), { metadata: classicSubscription([name]) })
   const rejoin = async () => [await old.heartbeat(), (await old.join()).leader, (await old.sync()).assignment]

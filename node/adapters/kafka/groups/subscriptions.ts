@@ -2,6 +2,7 @@
  * Finds out whether a member's subscription selects other streams than its group has recorded. Regular expressions are
  * evaluated here, in time slices, so they cost the state machine nothing.
  */
+import { limits } from '../../../../wire/limits.ts'
 import {
   type GroupAssignmentView,
   hasChangedStreams,
@@ -62,13 +63,22 @@ export async function outdatedSubscription(
 }
 
 /** Compiles an expression that, as in Kafka, must match the whole name. Throws KafkaError if it is invalid. */
-export function wholeNameRegex(source: string): Regex {
+export function wholeNameRegex(given: string): Regex {
+  const source = given.length > limits.policyPatternSizeMax ? given : withoutQuotes(given)
   const flags = source.startsWith('(?i)') ? '(?i)' : ''
   // The expression is first compiled alone, since the added parentheses would make `a)(b` valid.
   const alone = Regex.compile(source)
   const regex = typeof alone === 'string' ? alone : Regex.compile(`${flags}^(${source.slice(flags.length)})$`)
   if (typeof regex !== 'string') return regex
   throw new KafkaError(Code.invalidRegularExpression, `the regular expression is invalid: ${regex}`)
+}
+
+/** Replaces each `\Q…\E`, as Java's `Pattern.quote` writes it, with the escaped text. */
+function withoutQuotes(source: string): string {
+  return source.replace(
+    /\\Q(.*?)(?:\\E|$)|\\./gs,
+    (other, quoted?: string) => quoted?.replace(/[\\^$.*+?()[\]{}|-]/g, '\\$&') ?? other,
+  )
 }
 
 function* matchingStreams(

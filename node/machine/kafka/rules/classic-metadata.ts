@@ -9,6 +9,8 @@ import type { State } from '../../state/state.ts'
 
 /** Decoding this many characters of base64 is one unit of a command's work. */
 const CHARACTERS_PER_WORK = 16
+/** The user data of these assignors only repeats earlier assignments, so a member can do without it. */
+const STICKY_ASSIGNORS = ['sticky', 'cooperative-sticky']
 
 /** Returns the member's topics, and the partitions that it consumed when it joined. Undefined if malformed. */
 export function readClassicSubscription(
@@ -24,12 +26,12 @@ export function readClassicSubscription(
 }
 
 /** Returns the assigned partitions. Undefined if malformed, or if a custom assignor has added data of its own. */
-export function readClassicAssignment(state: State, base64: string): Set<PartitionId> | undefined {
+export function readClassicAssignment(state: State, base64: string, assignor: string): Set<PartitionId> | undefined {
   if (base64 === '') return new Set()
   const from = new Reader(state, base64)
   from.integer(2)
   const partitions = from.partitions()
-  return from.userData() === '' && from.isValid ? partitions : undefined
+  return (from.userData() === '' || STICKY_ASSIGNORS.includes(assignor)) && from.isValid ? partitions : undefined
 }
 
 /** Never throws. Malformed input clears `isValid`, and ends all lists. */

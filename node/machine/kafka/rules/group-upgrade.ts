@@ -32,7 +32,7 @@ export function planUpgrade(state: State, group: KafkaGroup | undefined): Upgrad
       return impossible(`its metadata and assignments have more than ${limits.upgradedGroupCharactersMax} characters`)
     }
     const subscribed = readClassicSubscription(state, metadata)
-    const assigned = readClassicAssignment(state, member.assignment)
+    const assigned = readClassicAssignment(state, member.assignment, group.protocol)
     if (subscribed === undefined || assigned === undefined) return impossible('its assignor has a format of its own')
     for (const id of assigned) {
       if (taken.has(id)) return impossible('its assignor gives one partition to several members')
