@@ -440,6 +440,48 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
+    name: 'Kafka cleaner maps aborted records',
+    rule: 'an aborted record does not replace the value of its key',
+    edits: [
+      {
+        file: 'node/streams/cleaning/pass.js',
+        find: ' || partition.isAborted(offset)',
+        replace: '',
+      },
+    ],
+    finder: { workload: 'kafka', nemesis: 'none', seconds: 20, seed: 1 },
+    anomalies: ['lost', 'skipped'],
+    quick: false,
+  },
+  {
+    name: 'Kafka cleaner keeps aborted records',
+    rule: 'a pass removes the aborted records before their offsets are forgotten',
+    edits: [
+      {
+        file: 'node/streams/cleaning/pass.js',
+        find: ' || this.#view.partition.isAborted(offset)',
+        replace: '',
+      },
+    ],
+    finder: { workload: 'kafka', nemesis: 'none', seconds: 20, seed: 1 },
+    anomalies: ['aborted'],
+    quick: false,
+  },
+  {
+    name: 'Kafka cleaner drops unchanged keys',
+    rule: 'a value stays if no dirty record has its key',
+    edits: [
+      {
+        file: 'node/streams/cleaning/pass.js',
+        find: 'this.#lastOffsets.get(key) ?? offset',
+        replace: 'this.#lastOffsets.get(key) ?? this.#end',
+      },
+    ],
+    finder: { workload: 'kafka', nemesis: 'none', seconds: 20, seed: 1 },
+    anomalies: ['lost', 'skipped'],
+    quick: false,
+  },
+  {
     name: 'Kafka timeout reported as a refusal',
     rule: 'a write with an unknown outcome never gets an error that means that it is not written',
     edits: [

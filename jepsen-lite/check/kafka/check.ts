@@ -7,13 +7,16 @@ import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
 import { groupBy } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, type OperationRecord, operationsOf, resultOf } from '../operations.ts'
 import { isAborted, isTransaction, type Log, logOf, type Place, type Write } from './log.ts'
-import { COMPACTED, Code, keyOf, type Row, topicOf } from './model.ts'
+import { COMPACTED, Code, keyOf, type Page, type Row, topicOf } from './model.ts'
 
 /** The workload asks only for topics and offsets that exist, so these errors are always wrong. */
 const DENIALS = new Map<unknown, string>([
   [Code.offsetOutOfRange, 'OFFSET_OUT_OF_RANGE'],
   [Code.unknownTopicOrPartition, 'UNKNOWN_TOPIC_OR_PARTITION'],
 ])
+
+/** A run with more replaced records than this is inconclusive unless the cleaner has removed a record. */
+const UNCLEANED_MAX = 200
 
 /** From its event on, the group's offset is at least this one. */
 interface Commit {
@@ -51,8 +54,29 @@ export function checkKafka(history: readonly Event[], { concurrency }: Pick<Chec
     recoveredCommits: [...committed].filter(({ type }) => type === 'info').length,
     deletedRecords: log.mayBeDeleted.size,
     abortedRecords: [...log.placesOf.keys()].filter((id) => isAbortedRecord(log, id)).length,
+    ...compactionCounts(log),
   }
-  return resultOf(anomalies, counts, drained)
+  const result = resultOf(anomalies, counts, drained)
+  if (result.valid !== true || counts.cleanedRecords > 0 || counts.replacedRecords <= UNCLEANED_MAX) return result
+  const reason = `the cleaner has removed none of ${counts.replacedRecords} replaced records, so compaction was not tested`
+  return { ...result, valid: 'unknown', reason }
+}
+
+/** Counts the records of the compacted topic whose key has a later record, and those that the cleaner has removed. */
+function compactionCounts({ pages, places, readCommitted }: Log): { replacedRecords: number; cleanedRecords: number } {
+  const all = places.get(`${COMPACTED}-0`) ?? []
+  const cleaned = new Set<number>()
+  for (const page of pages.filter(({ partition }) => isCompacted(partition))) {
+    for (const { id } of omittedBy(page, all)) if (!page.isCommitted || readCommitted.has(id)) cleaned.add(id)
+  }
+  return { replacedRecords: all.length - new Set(all.map(({ id }) => keyOf(id))).size, cleanedRecords: cleaned.size }
+}
+
+/** Returns the records of a partition that a fetch has passed without returning them. */
+function omittedBy({ from, next, rows }: Page, places: readonly Place[]): Place[] {
+  const [first, end] = [from, next].map((bound) => firstWhere(places, ({ offset }) => offset >= bound))
+  const fetched = new Set(rows.map(([offset]) => offset))
+  return places.slice(first, end).filter(({ offset }) => !fetched.has(offset))
 }
 
 function isAbortedRecord({ writeOf }: Log, id: number): boolean {
@@ -249,14 +273,10 @@ function staleEnds(log: Log): Anomaly[] {
 
 /** `skipped`: a fetch has passed a record. Without `read_committed` it must also have the aborted ones. */
 function skips({ pages, places, mayBeDeleted }: Log, required: ReadonlySet<number>): Anomaly[] {
-  return pages.flatMap(({ partition, isCommitted, from, next, rows, event }) => {
-    const all = places.get(partition) ?? []
-    const [first, end] = [from, next].map((bound) => firstWhere(all, ({ offset }) => offset >= bound))
-    const fetched = new Set(rows.map(([offset]) => offset))
+  return pages.flatMap((page) => {
+    const { partition, isCommitted, from, next, event } = page
     const needsAll = !isCommitted && !isCompacted(partition)
-    const place = all
-      .slice(first, end)
-      .find(({ id, offset }) => !fetched.has(offset) && ((needsAll && !mayBeDeleted.has(id)) || required.has(id)))
+    const place = omittedBy(page, places.get(partition) ?? []).find(({ id }) => (needsAll && !mayBeDeleted.has(id)) || required.has(id))
     if (place === undefined) return []
     const message = `a fetch from ${from} to ${next} lacks record ${place.id} at ${where(place)}`
     return [{ type: 'skipped', message, events: [place.event, event] }]

@@ -13,7 +13,7 @@ export const SHARED = 'payments-0'
 export const OFFSETS_OF = { topic: 'orders', partition: 0 } as const
 
 /** So many consecutive ids share a few keys, so that the last value of many keys can be checked. */
-const KEY_IDS = 200
+const KEY_IDS = 40
 const KEYS = 3
 
 export const Code = {

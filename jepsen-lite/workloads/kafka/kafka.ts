@@ -26,6 +26,8 @@ import { Producer, producePlain, type TransactionPlan, type Writes } from './pro
 import { Sharer } from './sharer.ts'
 
 const SEGMENT_BYTES = [16_384, 32_768, 65_536]
+/** The cleaner runs about once a second, so that faults meet its passes. */
+const COMPACTED_CONFIGS = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '500' }
 const BATCHES_MAX = 3
 const RECORDS_MAX = 4
 const FETCH_BYTES = 8_192
@@ -51,14 +53,12 @@ export const kafka: Workload = {
     const connections = new Connections(adapterUrls?.kafka ?? [], 0)
     try {
       for (const [name, partitions] of Object.entries(TOPICS)) {
-        const configs: Record<string, string> = name === COMPACTED ? { 'cleanup.policy': 'compact' } : {}
+        const configs = name === COMPACTED ? COMPACTED_CONFIGS : {}
         if (!(await createTopic(connections, SETUP_MS, name, partitions, configs))) {
           throw new Error(`the topic ${name} could not be created`)
         }
-        // Kafka's `segment.bytes` has no effect.
-        if (name !== COMPACTED) {
-          await client.stream(name).declare({ retention: 'forever', segmentBytes: random.pick(SEGMENT_BYTES) })
-        }
+        // Kafka's `segment.bytes` does not set the size of the files.
+        await client.stream(name).declare({ retention: 'forever', segmentBytes: random.pick(SEGMENT_BYTES) })
       }
     } finally {
       await connections.close()

@@ -79,6 +79,13 @@ describe('the checker of the workload kafka', () => {
     expect(unread.verdict).toEqual(bad('lost'))
   })
 
+  it('is inconclusive if the cleaner has removed none of many replaced records', () => {
+    const ids = Array.from({ length: 400 }, (_, id) => id)
+    const run = history().produce(ids, at(0), 'ok', COMPACTED).fetched(rows(...ids), { partition: COMPACTED }).drained()
+    expect(checkKafka(run.history, { concurrency: 1 }).valid).toBe('unknown')
+    expect(run.fetched(rows(...ids).slice(1), { partition: COMPACTED }).verdict).toEqual(good)
+  })
+
   it('finds a record at two offsets, in fetches or in confirmations', () => {
     expect(history().produce([1], at(0)).fetched(rows(1, 1)).verdict).toEqual(bad('duplicated'))
     expect(history().produce([1], at(0, 1)).fetched(rows(1)).verdict).toEqual(bad('duplicated'))
