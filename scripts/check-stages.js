@@ -36,8 +36,9 @@ const MIB = 1024 * 1024
  * bodies are read back from the disk.
  */
 const SMALL_LOG = { segmentBytes: 2 * MIB, checkpointBytes: 16 * MIB, entryCacheBytes: 2 * MIB }
-const ON_SMALL_LOG = `--node-options '${JSON.stringify(SMALL_LOG)}'`
-const MIXED_ON_SMALL_LOG = `${MIXED} ${ON_SMALL_LOG}`
+const MIXED_ON_SMALL_LOG = `${MIXED} --node-options '${JSON.stringify(SMALL_LOG)}'`
+/** Each checkpoint lets a node remove the files that the cleaner has replaced. */
+const MANY_CHECKPOINTS = `--node-options '${JSON.stringify({ checkpointBytes: 65_536 })}'`
 
 /** Replaces `install` when stages are chosen by name. */
 export const buildStage = {
@@ -76,7 +77,7 @@ export function stagesOf(isFull) {
       faults('faults-kill', 'queue', 'kill', MIXED),
       faults('faults-amqp', 'amqp', 'kill', MIXED),
       faults('faults-kafka', 'kafka', 'kill,partition,lag', '', 120),
-      faults('faults-kafka-lost-writes', 'kafka', 'kill,lost-writes', ON_SMALL_LOG, 120),
+      faults('faults-kafka-lost-writes', 'kafka', 'kill,lost-writes', MANY_CHECKPOINTS, 120),
       faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
       faults('faults-redis', 'redis', 'kill,partition', '', 120),
       faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),

@@ -276,7 +276,9 @@ function skips({ pages, places, mayBeDeleted }: Log, required: ReadonlySet<numbe
   return pages.flatMap((page) => {
     const { partition, isCommitted, from, next, event } = page
     const needsAll = !isCommitted && !isCompacted(partition)
-    const place = omittedBy(page, places.get(partition) ?? []).find(({ id }) => (needsAll && !mayBeDeleted.has(id)) || required.has(id))
+    const place = omittedBy(page, places.get(partition) ?? []).find(
+      ({ id }) => (needsAll && !mayBeDeleted.has(id)) || required.has(id),
+    )
     if (place === undefined) return []
     const message = `a fetch from ${from} to ${next} lacks record ${place.id} at ${where(place)}`
     return [{ type: 'skipped', message, events: [place.event, event] }]
