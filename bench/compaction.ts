@@ -45,11 +45,18 @@ async function write(kafka: WireClient, keys: number, step: number, version: num
 
 async function measure({ client, cluster }: Bench, keys: number) {
   const connect = () => WireClient.open(Number(cluster.protocolServers[0]!.split(':')[1]))
-  const stats = async () => (await client.stream(TOPIC).stats()).partitions[0]!
+  // The metrics count the stored records, and the SDK's statistics the keys.
+  const stats = async () => {
+    const text = (await cluster.metrics(0)) ?? ''
+    const gauge = (name: string) =>
+      Number(new RegExp(`^meshmq_stream_${name}{.*"${TOPIC}".*} (.+)$`, 'm').exec(text)?.[1])
+    return { records: gauge('messages'), bytes: gauge('bytes') }
+  }
   let kafka = await connect()
   let peakBytes = 0
   const sampling = setInterval(() => {
-    peakBytes = Math.max(peakBytes, totalResidentBytes(cluster.pids))
+    // The size is NaN while the node restarts.
+    peakBytes = Math.max(peakBytes, totalResidentBytes(cluster.pids) || 0)
   }, SAMPLE_MS)
   try {
     requireSuccess('CreateTopics', [
@@ -66,7 +73,7 @@ async function measure({ client, cluster }: Bench, keys: number) {
       'AlterConfigs',
       (await kafka.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: TOPIC, configs }] })).responses,
     )
-    while (((await stats()).count ?? before.next) > keys) {
+    while ((await stats()).records !== keys) {
       if (performance.now() - cleaningFromMs > CLEANING_MS_MAX) throw new Error('the cleaner has not finished')
       await sleep(SAMPLE_MS)
     }
@@ -85,7 +92,7 @@ async function measure({ client, cluster }: Bench, keys: number) {
     await cluster.ready()
     const startSeconds = (performance.now() - startedMs) / 1000
     kafka = await connect()
-    await verify(kafka, keys, before.next)
+    await verify(kafka, keys, keys + Math.ceil(keys / UPDATED_EVERY))
     return { 'peak memory MB': peakBytes / 1e6, 'start s': startSeconds, ...cleaning }
   } finally {
     clearInterval(sampling)

@@ -107,6 +107,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No member has some pages of {{ $value }} segments of streams: the log of {{ $labels.instance }} names the files.'
+      - alert: MeshmqCleanerFailing
+        expr: meshmq_cleaner_uncleanable_partitions > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} partitions of compacted topics cannot be cleaned: the log of {{ $labels.instance }} says why.'
       - alert: MeshmqDiskDamagesData
         expr: increase(meshmq_bodies_repaired_total[1h]) > 0 or increase(meshmq_stream_pages_repaired_total[1h]) > 0
         labels: { severity: warning }

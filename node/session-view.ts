@@ -33,6 +33,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   streamMetadata: ['see stream'],
   allStreamMetadata: ['see stream'],
   streamCounts: ['see stream'],
+  countedStream: ['see stream'],
   streamInfo: ['read stream'],
   // The reply to a Produce has the partition's first offset.
   partition: ['see stream'],
@@ -155,6 +156,10 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     streamMetadata: lookup('streamMetadata', streams.metadata),
     allStreamMetadata: () => streams.allMetadata().filter(({ name }) => allows('allStreamMetadata', name)),
     streamCounts: lookup('streamCounts', streams.counts),
+    countedStream: async (name) => {
+      const info = lookup('countedStream', streams.info)(name)
+      return info && (await reads.streams.keyCounts.counted(info))
+    },
     streamInfo: read('streamInfo', (name, wallMs?: number) => reads.streams.infoAt(name, wallMs)),
     partition: lookup('partition', streams.partition),
     readablePartition: lookup('readablePartition', streams.partition),

@@ -24,6 +24,7 @@ import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
+import { untilCounted } from '../stream/stream-calls.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
@@ -214,8 +215,10 @@ export class Admin {
   async streams(options: StatsOptions = {}): Promise<StreamStats[]> {
     rejectUnknown('streams', options, STATS_OPTIONS)
     const query = { consistent: flag('consistent', options.consistent, false) }
-    const streams = await readAllPages<StreamInfo>((after) =>
-      optionalQuery(this.#session.requests, 'streams', { ...query, after }, options.signal),
+    const streams = await untilCounted(this.#session, this.#settings, (countWaitMs) =>
+      readAllPages<StreamInfo>((after) =>
+        optionalQuery(this.#session.requests, 'streams', { ...query, after, countWaitMs }, options.signal),
+      ),
     )
     return streams.map(streamStatsOf)
   }

@@ -55,7 +55,7 @@ export class PageSource {
     const { start, follow } = this.#read
     const { machineVersion, settles } = this.#session
     await machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, this.#signal)
-    const query = { consistent: true, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
+    const query = { consistent: true, countWaitMs: 0, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
     const info = (await this.#query('stream', query)) as StreamInfo
     const { identity, partitions } = info
     const { idPrefix } = settles

@@ -23,6 +23,11 @@ export interface StreamStats {
   readonly bindings: readonly string[]
   /** The number of messages that can be read, in all partitions. */
   readonly messages: number
+  /**
+   * Set if the node could not count the keys of a compacted topic. `messages` then includes the replaced messages and
+   * the tombstones that are still stored.
+   */
+  readonly isUpperBound?: true
   /** The sum of the partitions' `bytes`. */
   readonly bytes: number
   /**
@@ -61,6 +66,7 @@ export function streamStatsOf(info: StreamInfo): StreamStats {
     segmentBytes,
     bindings,
     messages: messageCount(partitions),
+    ...(info.uncounted && { isUpperBound: true }),
     bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
     ...(maxKeys !== undefined && { keys, maxKeys }),
     ...(maxBytes !== undefined && { maxBytes }),

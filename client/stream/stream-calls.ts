@@ -7,6 +7,20 @@ import type { Settings } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 
+const COUNT_MS_MAX = 60_000
+
+/** Repeats a query about streams while the node still counts the keys of a compacted topic, for up to `COUNT_MS_MAX`. */
+export async function untilCounted(
+  { clock }: Session,
+  { requestTimeoutMs }: Settings,
+  ask: (countWaitMs: number) => Promise<StreamInfo[]>,
+): Promise<StreamInfo[]> {
+  for (const deadlineMs = clock.now() + COUNT_MS_MAX; ; ) {
+    const streams = await ask(Math.min(requestTimeoutMs / 2, COUNT_MS_MAX))
+    if (streams.every(({ uncounted }) => uncounted !== 'pending') || clock.now() >= deadlineMs) return streams
+  }
+}
+
 export class StreamCalls {
   readonly name: string
   readonly #session: Session
@@ -33,7 +47,15 @@ export class StreamCalls {
   }
 
   async info(query: Pick<Query, 'consistent' | 'timeMs'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
-    return (await this.query('stream', query, signal)) as StreamInfo
+    return (await this.query('stream', { countWaitMs: 0, ...query }, signal)) as StreamInfo
+  }
+
+  /** Like `info`, with the number of keys of a compacted topic. */
+  async countedInfo(query: Pick<Query, 'consistent'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
+    const ask = async (countWaitMs: number) => [
+      (await this.query('stream', { ...query, countWaitMs }, signal)) as StreamInfo,
+    ]
+    return (await untilCounted(this.#session, this.#settings, ask))[0]!
   }
 
   async query(

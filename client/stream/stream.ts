@@ -94,7 +94,7 @@ export class Stream<T = Body> {
   async stats(options: StatsOptions = {}): Promise<StreamStats> {
     rejectUnknown('stats', options, STATS_OPTIONS)
     const consistent = flag('consistent', options.consistent, false)
-    return streamStatsOf(await this.#calls.info({ consistent }, options.signal))
+    return streamStatsOf(await this.#calls.countedInfo({ consistent }, options.signal))
   }
 
   /** Returns the handle of a group, whose consumers share the messages of this stream. Nothing is sent until it is used. */

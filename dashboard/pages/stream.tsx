@@ -82,7 +82,7 @@ function Contents({ route, stream }: StreamProps) {
     <>
       <Stats
         stats={[
-          { label: 'Messages', value: count(stream.messages) },
+          { label: stream.isUpperBound ? 'Messages, at most' : 'Messages', value: count(stream.messages) },
           { label: 'Size', value: bytes(stream.bytes) },
           { label: 'Delayed', value: count(stream.delayed) },
         ]}

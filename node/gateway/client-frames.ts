@@ -42,7 +42,7 @@ export function readQuery(frame: Uint8Array): Query {
   const fields = query as Readonly<Record<string, unknown>>
   const { id, what, name, max, origin, reason, message, place, consistent, search, sort, descending, offset, secret } =
     fields
-  const { exchange, headers, commands, state, after, messages, withBodies, rule, timeMs, cursor } = fields
+  const { exchange, headers, commands, state, after, messages, withBodies, rule, timeMs, cursor, countWaitMs } = fields
   if (!isCount(id)) throw new MeshError('Protocol', 'the query has no valid id')
   if (typeof what !== 'string' || what.length > WHAT_CHARS_MAX) {
     throw new MeshError('Protocol', "the query has no valid field 'what'")
@@ -88,6 +88,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof after === 'string' && { after }),
     ...(messages !== undefined && { messages: readRefs(messages) }),
     ...(withBodies === true && { withBodies }),
+    ...(typeof countWaitMs === 'number' && countWaitMs >= 0 && { countWaitMs }),
     ...(fields.unread === true && { unread: true }),
     ...(fields.isRepeated === true && { isRepeated: true }),
     // The fields of a schedule's `rule` are checked by the query `nextRuns`, which answers with a Validation error.

@@ -234,6 +234,7 @@ export class Gateway implements ClientEffects {
     this.#endHeartbeats()
     this.#listings.stop()
     this.#queries.partitions.stop()
+    this.#queries.streams.keyCounts.stop()
     this.#queries.jobs.stop()
     await Promise.all([...this.#sockets].map((socket) => new Promise<void>((closed) => socket.onClose(closed))))
   }

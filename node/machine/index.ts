@@ -28,6 +28,7 @@ export { DEAD_LETTERS } from './delivery/dead-letters.ts'
 export type { DryRun } from './dry-run.ts'
 export { encodeBackfillFrame } from './entry/backfill-frame.ts'
 export {
+  CHARGE_ENDS_MAX,
   type CleanerStep,
   MIGRATED_ROWS_MAX,
   REWRITE_SOURCES_MAX,

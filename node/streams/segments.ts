@@ -122,6 +122,11 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
       isCurrent: ({ name }) => machine.streams.segments().some((each) => each.name === name),
       onWrongSize: (segment) =>
         this.#onWrongSize({ before: { ...segment, pages: 0 } }, { index: segment.index, offset: segment.first }),
+      onSourceLost: ({ sources, segment }) =>
+        options.logger.error('a cleaned segment cannot be written, so this node makes no checkpoints', {
+          files: sources.map(({ name }) => name).join(' '),
+          nextOffset: segment.next,
+        }),
       onFatal,
     })
     this.#pages = machine.streams.totals.pages

@@ -159,6 +159,15 @@ tests:
             exp_annotations: { summary: 'No member has some pages of 1 segments of streams: the log of n2 names the files.' }
   - interval: 15s
     input_series:
+      - { series: 'meshmq_cleaner_uncleanable_partitions{job="orders",instance="n1"}', values: '2x40' }
+    alert_rule_test:
+      - alertname: MeshmqCleanerFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: '2 partitions of compacted topics cannot be cleaned: the log of n1 says why.' }
+  - interval: 15s
+    input_series:
       - { series: 'meshmq_bodies_repaired_total{job="orders",instance="n1"}', values: '0x10 1x40' }
       - { series: 'meshmq_bodies_repaired_total{job="orders",instance="n2"}', values: '7x50' }
     alert_rule_test:

@@ -310,7 +310,17 @@ export type ControlCommand =
   | { readonly type: 'setRetention'; readonly stream: string; readonly retention: RetentionLimits }
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
-  | { readonly type: 'deleteStream'; readonly stream: string; readonly ifEmpty?: boolean; readonly ifLatest?: boolean }
+  | {
+      readonly type: 'deleteStream'
+      readonly stream: string
+      readonly ifEmpty?: boolean
+      readonly ifLatest?: boolean
+      /**
+       * For `ifEmpty`: no key of the compacted stream with this identity had a value when its stable offsets had this
+       * sum. Since machine version 6.
+       */
+      readonly emptyAt?: readonly [identity: string, offsets: number]
+    }
   /**
    * Creates a group of the stream, or changes it. `queue` is the name of its queue, and `settings` are as in
    * `configureQueue`.

@@ -227,6 +227,11 @@ export interface Query {
   /** For `locate`. True: the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
   readonly withBodies?: boolean
   /**
+   * For `stream` and `streams`: how long the node may take to count the keys of compacted streams. With 0 it does not
+   * count them. The default and the maximum are three seconds.
+   */
+  readonly countWaitMs?: number
+  /**
    * For `locate`: searches the messages that the group `name` has not read from its stream yet. For `find`: searches
    * the unread messages of all groups of the stream `name`.
    */

@@ -54,6 +54,12 @@ export function replacedStreamText(name: string): string {
   return `the stream '${name}' was created again or restored, so its offsets have changed`
 }
 
+/**
+ * The default of `segment.ms` in a compacted topic. If no config says when to clean, it is also the least time for which
+ * a replaced record stays, so that consumers near the end see every update.
+ */
+export const CLEANING_DELAY_MS = 300_000
+
 /** The messages that one partition of a stream holds. */
 export interface PartitionStats {
   /** The offset of the oldest message. It equals `next` if the partition is empty. */
@@ -75,8 +81,8 @@ export interface PartitionStats {
   readonly bytes: number
   /**
    * The number of messages that can be read, present only if it differs from the number of offsets: after single
-   * messages were deleted, or with Kafka transactions. With the retention `'latest'` it is the number of keys that have
-   * a message. In a compacted topic it includes the replaced messages and tombstones that are still stored.
+   * messages were deleted, or with Kafka transactions. With the retention `'latest'`, and in a compacted topic, it is
+   * the number of keys that have a value.
    */
   readonly count?: number
 }
@@ -123,6 +129,8 @@ export interface StreamInfo {
   readonly maxBytes?: number
   /** Each partition keeps the last message of each key, as a compacted topic of Kafka does. */
   readonly isCompacted?: true
+  /** Set if the keys of a compacted stream are not counted yet, or cannot be. The counts are then upper bounds. */
+  readonly uncounted?: 'pending' | 'unavailable'
   /** For each partition, the offset after the newest tombstone that the cleaner has removed. Absent if there is none. */
   readonly completeFrom?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */

@@ -100,6 +100,8 @@ export interface SessionView {
   streamMetadata(name: string): StreamMetadata | undefined
   allStreamMetadata(): StreamMetadata[]
   streamCounts(name: string): StreamCounts | undefined
+  /** Describes a stream as the SDK's statistics do, which count only the current values of a compacted stream. */
+  countedStream(name: string): Promise<StreamInfo | undefined>
   partition(
     stream: string,
     number: number,

@@ -129,7 +129,7 @@ async function showStream(name: string, options: Flags): Promise<void> {
     ...(policies?.setBy.bytes && { 'bytes set by': policyText(policies, 'bytes')! }),
     'segment size': formatSize(stats.segmentBytes),
     bindings: stats.bindings.join(' '),
-    messages,
+    messages: stats.isUpperBound ? `at most ${messages}` : messages,
     bytes,
     ...(stats.maxKeys !== undefined && { keys: `${stats.keys} of ${stats.maxKeys}` }),
     delayed,

@@ -335,6 +335,7 @@ export class Queries implements QueryHandler {
     try {
       if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
       const [{ id, what }, value] = [query, read()]
+      if (value instanceof Promise) return this.#answerLater(session, query, value)
       const frame =
         what === 'readStream'
           ? encodePageAnswer(id, value as CursorPage)
@@ -353,6 +354,29 @@ export class Queries implements QueryHandler {
       else session.socket.fail(error)
       return 0
     }
+  }
+
+  /** Sends the answer when its value is known. Meanwhile the query does not delay the session's reads of messages. */
+  #answerLater(session: ClientSession, query: Query, value: Promise<unknown>): 0 {
+    const scheduler = session.queryScheduler
+    const isAdmitted = scheduler.take()
+    const ready = (read: () => unknown) => isAdmitted && scheduler.ready(() => this.#answerNow(session, query, read))
+    value.then(
+      (known) => ready(() => known),
+      (failure: unknown) =>
+        ready(() => {
+          throw failure
+        }),
+    )
+    if (!isAdmitted) throw tooManyQueries()
+    return 0
+  }
+
+  /** Returns the answer that `wrap` makes of the rows, or a promise of it if keys must be counted first. */
+  #withKeyCounts(rows: StreamInfo[], { countWaitMs }: Query, wrap: (rows: StreamInfo[]) => unknown): unknown {
+    const { keyCounts } = this.streams
+    if (countWaitMs === 0 || !rows.some((row) => keyCounts.appliesTo(row))) return wrap(rows)
+    return Promise.all(rows.map((row) => keyCounts.counted(row, countWaitMs))).then(wrap)
   }
 
   #valueOf(session: ClientSession, query: Query): unknown {
@@ -402,12 +426,17 @@ export class Queries implements QueryHandler {
       case 'stream': {
         const stream = machine.streams.info(name)
         if (stream === undefined) throw noSuchStreamError(name)
-        return stream
+        return this.#withKeyCounts([stream], query, ([counted]) => counted)
       }
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
-      case 'streams':
-        return listOf(streamRows(machine, permissions, query.after), query)
+      case 'streams': {
+        const list = listOf(streamRows(machine, permissions, query.after), query) as
+          | StreamInfo[]
+          | { rows: StreamInfo[] }
+        if (Array.isArray(list)) return this.#withKeyCounts(list, query, (rows) => rows)
+        return this.#withKeyCounts(list.rows, query, (rows) => ({ ...list, rows }))
+      }
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, permissions, query), query)
       case 'schedules':

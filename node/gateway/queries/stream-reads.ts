@@ -22,6 +22,7 @@ import {
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { isCopiedWhenSent } from '../../net/frame-socket.ts'
+import { KeyCounts } from './compacted/key-counts.ts'
 import { CompactedReads } from './compacted/reads.ts'
 import { readChain } from './key-chain.ts'
 import {
@@ -37,6 +38,7 @@ import {
 const WAIT_MS_MAX = 5_000
 
 export class StreamReads {
+  readonly keyCounts: KeyCounts
   readonly #options: PartitionReaderOptions
   readonly #machine: Pick<Machine, 'streams'>
   readonly #reader: PartitionReader
@@ -46,6 +48,7 @@ export class StreamReads {
     this.#options = options
     this.#machine = options.replica.machine
     this.#reader = reader
+    this.keyCounts = new KeyCounts(options, reader)
     this.#compacted = new CompactedReads(options, reader)
   }
 

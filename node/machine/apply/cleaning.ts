@@ -1,7 +1,13 @@
 /** Applies the commands of the cleaner (entry/cleaner-command.ts). An invalid or outdated command has no effect. */
 import { limits } from '../../../wire/limits.ts'
-import { partitionPoint } from '../base/binary-search.ts'
-import { isPlaceholder, pagesFor, type StreamSegment, segmentName, timeInName } from '../base/segment.ts'
+import {
+  isPlaceholder,
+  pagesFor,
+  retainedBytesOf,
+  type StreamSegment,
+  segmentName,
+  timeInName,
+} from '../base/segment.ts'
 import { sealOldest } from '../delivery/sealing.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import { CHARGE_ENDS_MAX, MIGRATED_ROWS_MAX, REWRITE_SOURCES_MAX, type RowDetails } from '../entry/cleaner-command.ts'
@@ -16,7 +22,9 @@ type Step = (context: ApplyContext, stream: Stream, number: number, fields: Fiel
 const closeSegment: Step = (context, stream, number, { end }) => {
   const { tail, cleaning } = stream.partitions[number]!
   if (!isCount(end) || end > tail.next) return false
-  if (end > tail.first) sealOldest(context, stream, number, tail.numberAt(end))
+  const ranges = end > tail.first ? tail.numberAt(end) : 0
+  if (ranges > 0) sealOldest(context, stream, number, ranges)
+  context.state.walked += ranges
   cleaning!.closedTo = tail.first
   return true
 }
@@ -42,31 +50,45 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))
   const times = { firstMs: oldest.firstMs, firstWallMs: oldest.firstWallMs, lastMs, lastWallMs, timestampMs }
   const size = { pages: pagesFor(recordBytes), bytes, messages, ...(expansionBytes > 0 && { expansionBytes }) }
-  const segment = { name, epoch: stream.epoch, index, first, next, ...size, ...times }
+  const growthBytes = sources.reduce((left, source) => left - retainedBytesOf(source), bytes)
+  const segment = {
+    name,
+    epoch: stream.epoch,
+    index,
+    first,
+    next,
+    ...size,
+    ...times,
+    ...(growthBytes > 0 && { growthBytes }),
+  }
   state.streamTotals.count(partition, -1)
   partition.replaceSegments(sources, [segment])
   state.streamTotals.count(partition, 1)
+  state.walked += sources.length
+  cleaning.rewrittenTo = Math.max(cleaning.rewrittenTo, next)
   cleaning.completeFrom = Math.max(cleaning.completeFrom, completeFrom)
   effects.push({ type: 'rewrite', sources, removals, segment })
   return true
 }
 
-const finishCleaning: Step = ({ state }, stream, number, { end, expiredTo, tombstonesEnd, chargeEnds, charges }) => {
+const finishCleaning: Step = ({ state }, stream, number, { end, expiredTo, tombstonesEnd }) => {
   const partition = stream.partitions[number]!
   const cleaning = partition.cleaning!
   if (!isCount(end) || end < cleaning.cleanedTo || end > Math.min(cleaning.closedTo, partition.stable)) return false
   if (!isCount(expiredTo) || expiredTo > cleaning.cleanedTo || !isCount(tombstonesEnd) || tombstonesEnd > end)
     return false
-  if (!isList(chargeEnds, isCount, CHARGE_ENDS_MAX) || !isList(charges, isCount, CHARGE_ENDS_MAX)) return false
   if (partition.unmigrated !== undefined) return false
   cleaning.finish(end, expiredTo, tombstonesEnd, state.timeMs)
   state.streamTotals.count(partition, -1)
   partition.forgetAborted(end)
   state.streamTotals.count(partition, 1)
-  const endsBelow = (offset: number) => partitionPoint(chargeEnds.length, (each) => chargeEnds[each]! < offset)
-  const keptBetween = (from: number, to: number) =>
-    (charges[endsBelow(to)] ?? Number.POSITIVE_INFINITY) - (charges[endsBelow(from + 1) - 1] ?? 0)
-  state.walked += partition.charges?.shrink(keptBetween) ?? 0
+  return true
+}
+
+const lowerCharges: Step = ({ state }, stream, number, { payer, ends, sizes }) => {
+  if (!isText(payer) || !isList(ends, isCount, CHARGE_ENDS_MAX) || !isList(sizes, isCount, ends.length)) return false
+  const kept = new Map(sizes.map((size, i) => [ends[i]!, size]))
+  state.walked += kept.size + (stream.partitions[number]!.charges?.shrink(payer, kept) ?? 0)
   return true
 }
 
@@ -76,12 +98,15 @@ const migrateRows: Step = (context, stream, number, { first, rows }) =>
 export const cleanerCommands = {
   closeSegment: ifCurrent(closeSegment),
   rewriteSegments: ifCurrent(rewriteSegments),
+  lowerCharges: ifCurrent(lowerCharges),
   finishCleaning: ifCurrent(finishCleaning),
   migrateRows: ifCurrent(migrateRows),
 }
 
 function ifCurrent(step: Step): (context: ApplyContext, fields: Fields) => void {
   return (context, fields) => {
+    // The leader proposes a command again if it has had no effect.
+    if (context.commandWork <= 0) return
     const { state } = context
     const { partition, revision, nextRevision } = fields
     const stream = isText(fields.stream) ? state.streams.get(fields.stream) : undefined

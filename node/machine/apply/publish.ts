@@ -78,6 +78,7 @@ export function applyPublish(
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   usage.payer = payerOf(context.state, session.user)
+  usage.session = session.id
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
@@ -86,6 +87,7 @@ export function applyPublish(
     return applyTransaction(context, session, to, frame!, acks, from)
   })
   usage.payer = undefined
+  usage.session = undefined
   if (context.refused !== undefined) deadLetterRefused(context)
 }
 

@@ -39,6 +39,8 @@ export interface StreamSegment {
   readonly bytes: number
   /** How many bytes the segment's stored batches gain when they are decoded. Undefined if they gain none. */
   readonly expansionBytes?: number
+  /** By how much `bytes` has grown because the cleaner compresses less than the producers. Undefined if it has not. */
+  readonly growthBytes?: number
   /** The number of messages, if compaction may have left offsets without one. Otherwise undefined. */
   readonly messages?: number
   /** When the segment's first and last range were stored, in machine time and by the wall clock. */
@@ -48,6 +50,11 @@ export interface StreamSegment {
   readonly lastWallMs: number
   /** The highest message timestamp up to and including the segment's last range. */
   readonly timestampMs: number
+}
+
+/** Returns the size that counts toward a retention by bytes. Cleaning never raises it, and so removes no last value. */
+export function retainedBytesOf({ bytes, growthBytes = 0 }: StreamSegment): number {
+  return bytes - growthBytes
 }
 
 /** Returns the approximate size of the segment's messages when its stored batches are decoded. */

@@ -125,6 +125,7 @@ export const Section = {
   compactedMessages: 84,
   cleaning: 85,
   deleteHorizons: 86,
+  partitionWriters: 87,
   /** The offsets of open and aborted transactions. */
   transactionSpans: 112,
   producerTimers: 113,

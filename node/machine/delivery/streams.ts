@@ -146,7 +146,7 @@ export function appendRange(
   const hasIds = partition.lastId !== undefined || options.id !== undefined
   const stored = hasIds ? partition.withIds(range, options.id ?? partition.nextId(state.wallMs)) : range
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
-  if (range.payer !== undefined) countAppended(state, partition, range)
+  if (range.payer !== undefined) countAppended(context, partition, range)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   const first = firstKeptBySize(stream, partition)
   const { tail } = partition

@@ -4,7 +4,7 @@
 export const REWRITE_SOURCES_MAX = 64
 /** The most rows that one command migrates. */
 export const MIGRATED_ROWS_MAX = 8_192
-/** The most offsets at which a pass reports what the remaining messages count toward quotas. */
+/** The most spans of charges that one command lowers. */
 export const CHARGE_ENDS_MAX = 4_096
 
 /** What a row does not know about its message. Without `hasKey`, the key of the row is the topic. */
@@ -38,17 +38,19 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /**
-   * Ends a pass over the offsets below `end`. For each offset in `chargeEnds`, `charges` has what all remaining
-   * messages below that offset count toward the quota `diskBytes`.
-   */
+  /** For the payer's spans that end at `ends`, `sizes` has what their remaining messages count toward `diskBytes`. */
+  | {
+      readonly type: 'lowerCharges'
+      readonly payer: string
+      readonly ends: readonly number[]
+      readonly sizes: readonly number[]
+    }
+  /** Ends a pass over the offsets below `end`. */
   | {
       readonly type: 'finishCleaning'
       readonly end: number
       readonly expiredTo: number
       readonly tombstonesEnd: number
-      readonly chargeEnds: readonly number[]
-      readonly charges: readonly number[]
     }
   /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }

@@ -28,6 +28,7 @@ export function beginMigration(state: State): void {
       partition.cleaning = Object.assign(new CleaningState(), {
         isActive: true,
         closedTo: partition.next,
+        rewrittenTo: partition.next,
         completeFrom,
       })
     }

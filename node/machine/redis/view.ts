@@ -83,7 +83,8 @@ export class RedisView {
       return this.#state.queues.get(name)!.group === undefined ? 'an exclusive queue' : "the queue of a stream's group"
     }
     if (stream.kind === 'compacted') return 'a compacted stream'
-    if (stream.partitions[0]!.isSparse) return 'a stream that still has compacted messages'
+    const { isSparse, cleaning } = stream.partitions[0]!
+    if (isSparse) return `a stream that still has compacted messages below the offset ${cleaning!.rewrittenTo}`
     return stream.compacted === undefined
       ? `a stream with ${stream.partitions.length} partitions`
       : "a store or a stream with the retention 'latest'"

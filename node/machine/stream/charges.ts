@@ -77,23 +77,21 @@ export class PartitionCharges {
   }
 
   /**
-   * Lowers each span to what the cleaner has left between its offsets, and merges spans that have become small.
-   * `keptBetween` returns an upper bound, which includes the messages of other payers. Returns the work done.
+   * Lowers the payer's spans to what the cleaner has left of them, and merges spans that have become small. `kept` has
+   * the sizes by the ends of their spans. Returns the work done.
    */
-  shrink(keptBetween: (first: number, end: number) => number): number {
-    let work = 0
-    for (const spans of [...this.#byPayer.values()]) {
-      const { payer, ends, sizes, bytes } = spans
-      this.#oldest.remove(spans)
-      this.#byPayer.delete(payer)
-      this.#total.add(payer, -bytes)
-      for (const [i, end] of ends.entries()) {
-        const kept = Math.min(sizes[i]!, keptBetween(ends[i - 1] ?? 0, end))
-        if (kept > 0) this.add(payer, end, kept)
-      }
-      work += ends.length
+  shrink(payer: string, kept: ReadonlyMap<number, number>): number {
+    const spans = this.#byPayer.get(payer)
+    if (spans === undefined) return 0
+    const { ends, sizes, bytes } = spans
+    this.#oldest.remove(spans)
+    this.#byPayer.delete(payer)
+    this.#total.add(payer, -bytes)
+    for (const [i, end] of ends.entries()) {
+      const size = Math.min(sizes[i]!, kept.get(end) ?? Number.POSITIVE_INFINITY)
+      if (size > 0) this.add(payer, end, size)
     }
-    return work
+    return ends.length
   }
 
   /** Releases the spans whose messages all lie below the offset `first`. Returns the number of their payers. */

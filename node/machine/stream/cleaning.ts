@@ -2,6 +2,8 @@
 
 /** The most delete horizons of a partition. Each costs a pass when it expires. */
 const HORIZONS_MAX = 8
+/** The most sessions whose payers a partition remembers. */
+const WRITERS_MAX = 128
 
 /** The retention of the tombstones below the offset `end` counts from the machine time `sinceMs`. */
 export interface DeleteHorizon {
@@ -16,6 +18,8 @@ export class CleaningState {
   revision = 0
   /** The segments below this offset do not grow any more. Only they can have been rewritten. */
   closedTo = 0
+  /** The offset after the newest segment that may have gaps between its messages. */
+  rewrittenTo = 0
   /** Each key has at most one message below this offset. The messages from here on are dirty. */
   cleanedTo = 0
   /** The tombstones below this offset have been removed. */
@@ -26,6 +30,23 @@ export class CleaningState {
   compactedFrom = 0
   /** In ascending order. */
   horizons: DeleteHorizon[] = []
+  /**
+   * The sessions that have most recently appended messages with a payer, and the offset after their last message. A
+   * record names only its session, so this tells the cleaner toward whose quota the record counts.
+   */
+  readonly writers = new Map<number, { readonly payer: string; readonly end: number }>()
+  /** Below this offset, a message may have a payer although its session is not among `writers`. */
+  unattributedTo = 0
+
+  /** Records who pays for the messages that were just appended before the offset `end`. */
+  attribute(session: number | undefined, payer: string, end: number): void {
+    if (session === undefined) this.unattributedTo = end
+    else this.writers.set(session, { payer, end })
+    if (this.writers.size <= WRITERS_MAX) return
+    const [oldest, last] = [...this.writers].reduce((a, b) => (b[1].end < a[1].end ? b : a))
+    this.writers.delete(oldest)
+    this.unattributedTo = Math.max(this.unattributedTo, last.end)
+  }
 
   /** Records a finished pass. `tombstonesEnd` is the offset after the newest tombstone that it has kept, or 0. */
   finish(end: number, expiredTo: number, tombstonesEnd: number, nowMs: number): void {

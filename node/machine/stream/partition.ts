@@ -9,7 +9,7 @@
 
 import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
-import { isPlaceholder, type StreamSegment } from '../base/segment.ts'
+import { isPlaceholder, retainedBytesOf, type StreamSegment } from '../base/segment.ts'
 import type { PartitionCharges } from './charges.ts'
 import type { CleaningState } from './cleaning.ts'
 import type { CompactedMessages, CompactedRow } from './compacted.ts'
@@ -80,6 +80,7 @@ export class Partition {
   #first: number
   readonly #segments: StreamSegment[] = []
   #sealedBytes = 0
+  #growthBytes = 0
   #pages = 0
   /** The creator of the stream, toward whose quotas the partition's ranges of offsets count. */
   creator = ''
@@ -156,7 +157,7 @@ export class Partition {
 
   /** Whether the cleaner may have removed messages after `first`. The state does not know their offsets. */
   get isSparse(): boolean {
-    return this.#first < (this.cleaning?.closedTo ?? 0)
+    return this.#first < (this.cleaning?.rewrittenTo ?? 0)
   }
 
   /** Counts the confirmed messages that were ever stored below `offset`, including those that retention has removed. */
@@ -429,9 +430,9 @@ export class Partition {
    * at least `bytes` of messages, or the oldest start if the partition is smaller.
    */
   offsetKeeping(bytes: number): number {
-    let left = this.bytes
+    let left = this.bytes - this.#growthBytes
     for (const segment of this.#segments) {
-      left -= segment.bytes
+      left -= retainedBytesOf(segment)
       if (left < bytes) return segment.first
     }
     return this.tail.offsetKeeping(bytes)
@@ -502,8 +503,9 @@ export class Partition {
     if (offset > this.tail.first) this.tail.drop(this.tail.numberAt(offset))
   }
 
-  #count({ bytes, pages }: StreamSegment, change: 1 | -1): void {
+  #count({ bytes, pages, growthBytes = 0 }: StreamSegment, change: 1 | -1): void {
     this.#sealedBytes += change * bytes
+    this.#growthBytes += change * growthBytes
     this.#pages += change * pages
   }
 

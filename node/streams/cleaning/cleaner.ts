@@ -1,5 +1,5 @@
 /**
- * Cleans the partitions of compacted streams, one at a time (ADR 50). Only the leader does this. What is due follows
+ * Cleans the partitions of compacted streams (ADR 50). Only the leader does this. What is due follows
  * from the replicated state, so a new leader repeats the pass that the old leader did not finish.
  */
 import type { Clock } from '../../../raft/index.ts'
@@ -20,14 +20,19 @@ import { Pass } from './pass.ts'
 import type { SegmentSource } from './rewrite-pages.ts'
 import { cleanerSettingsOf, dueWork } from './schedule.ts'
 
-/** The pass is given up if a command has not taken effect after this many milliseconds. */
-const COMMAND_MS = 10_000
+/** How often a command is proposed before its pass fails, and how long each attempt waits. */
+const ATTEMPTS_MAX = 4
+const ATTEMPT_MS = 2_500
 const POLL_MS_MAX = 100
 /** After a failure, a partition waits for a time that doubles between these bounds. */
 const BACKOFF_MS_MIN = 1_000
 const BACKOFF_MS_MAX = 300_000
 /** After a round over all partitions, the cleaner rests as long as the round took, but at most this long. */
 const REST_MS_MAX = 15_000
+/** A pass over a small partition mostly waits for its commands, so several run at once. Only one large pass runs. */
+const PASSES_MAX = 8
+const SMALL_BYTES_MAX = 1024 * 1024
+const SMALL_DIRTY_OFFSETS_MAX = 20_000
 /** A segment up to this size may be written into the disks' reserve, so that cleaning can relieve full disks. */
 const RESERVE_BYTES_MAX = 16 * 1024 * 1024
 
@@ -93,8 +98,9 @@ export class Cleaner {
   }
 
   async #round(signal: AbortSignal): Promise<void> {
-    const { clock, machine, timeMs } = this.#options
+    const { clock, machine, timeMs, onFatal } = this.#options
     const failures = new Map<string, Failure>()
+    const running = new Set<Promise<unknown>>()
     const slice = new TimeSlice(clock)
     let [config, settings] = ['', cleanerSettingsOf('')]
     for (const view of machine.streams.cleanable()) {
@@ -103,16 +109,24 @@ export class Cleaner {
       const due = view.partition.unmigrated === undefined ? dueWork(view, settings, timeMs()) : undefined
       if (due === undefined || (due.pass ?? due.closeAt) !== undefined) {
         const key = `${view.stream.id} ${view.number}`
-        const failure = await this.#attempt(view, this.#stepsOf(view, due, signal), this.#failures.get(key), signal)
-        if (failure !== undefined) failures.set(key, failure)
+        const attempt = this.#attempt(view, this.#stepsOf(view, due, signal), this.#failures.get(key), signal)
+          .then(
+            (failure) => failure && failures.set(key, failure),
+            (error: unknown) => signal.aborted || onFatal(error),
+          )
+          .finally(() => running.delete(attempt))
+        running.add(attempt)
+        if (!isSmall(view)) await attempt
+        else if (running.size === PASSES_MAX) await Promise.race(running)
       }
       if (slice.isOver) {
         await nextTurn(clock)
         slice.begin()
       }
-      if (signal.aborted) return
+      if (signal.aborted) break
     }
-    this.#failures = failures
+    await Promise.all(running)
+    if (!signal.aborted) this.#failures = failures
   }
 
   /** Yields the commands for the work that is due, or without that for the partition's migration. */
@@ -160,7 +174,7 @@ export class Cleaner {
 
   /** Proposes the steps one by one, and stops at the first one that does not take effect. */
   async #run(view: CleaningView, steps: AsyncIterable<CleanerStep>, signal: AbortSignal): Promise<void> {
-    const { clock, group, propose, random, reach } = this.#options
+    const { group, random, reach } = this.#options
     const target = { stream: view.stream.name, streamId: view.stream.id, partition: view.number }
     let { revision } = view.cleaning
     for await (const step of steps) {
@@ -169,16 +183,31 @@ export class Cleaner {
       if (signal.aborted) return
       // A random revision tells this command apart from a delayed one of an earlier pass.
       const nextRevision = Math.floor(random() * 2 ** 48)
-      propose(encodeNodeCommand(group, { ...step, ...target, revision, nextRevision }))
-      const deadlineMs = clock.now() + COMMAND_MS
-      for (let ms = 1; this.#revisionOf(view) === revision && clock.now() < deadlineMs && !signal.aborted; ms *= 2) {
-        await pause(clock, Math.min(ms, POLL_MS_MAX), signal)
-      }
+      await this.#apply(
+        view,
+        revision,
+        encodeNodeCommand(group, { ...step, ...target, revision, nextRevision }),
+        signal,
+      )
       if (signal.aborted || this.#revisionOf(view) !== nextRevision) return
       revision = nextRevision
       const written = 'first' in step ? view.partition.segmentAt(step.first) : undefined
       if (written !== undefined) await reach(written)
     }
+  }
+
+  /** Proposes a command until the partition's revision changes. An entry without work left ignores the command. */
+  async #apply(view: CleaningView, revision: number, frame: Uint8Array, signal: AbortSignal): Promise<void> {
+    const { clock, propose } = this.#options
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      propose(frame)
+      const deadlineMs = clock.now() + ATTEMPT_MS
+      for (let ms = 1; clock.now() < deadlineMs; ms *= 2) {
+        await pause(clock, Math.min(ms, POLL_MS_MAX), signal)
+        if (signal.aborted || this.#revisionOf(view) !== revision) return
+      }
+    }
+    throw new MeshError('Overloaded', 'a command of the cleaner has not taken effect')
   }
 
   async #hasSpace(bytes: number): Promise<boolean> {
@@ -193,6 +222,10 @@ export class Cleaner {
     const current = this.#options.machine.streams.cleaning(stream.name, number)
     return current?.stream === stream ? current.cleaning.revision : undefined
   }
+}
+
+function isSmall({ partition, cleaning }: CleaningView): boolean {
+  return partition.bytes <= SMALL_BYTES_MAX && partition.stable - cleaning.cleanedTo <= SMALL_DIRTY_OFFSETS_MAX
 }
 
 function bytesWrittenBy(step: CleanerStep): number {

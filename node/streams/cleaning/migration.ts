@@ -19,16 +19,20 @@ const STEP_CHARS_MAX = 256 * 1024
  * effect. Rejects with Overloaded at a message that this node's log lacks.
  */
 export async function* migrationSteps(
-  { partition }: CleaningView,
+  view: CleaningView,
   entries: SealSource['entries'],
   rowsMax = MIGRATED_ROWS_MAX,
 ): AsyncGenerator<CleanerStep> {
+  const { partition } = view
   const log = new LogWindow(entries)
   while (partition.unmigrated !== undefined) {
-    const first = Math.max(partition.first, partition.segments.find(isPlaceholder)!.first)
+    const placeholder = partition.segments.find(isPlaceholder)!
+    const first = Math.max(partition.first, placeholder.first)
     const rows: RowDetails[] = []
     let [bytes, characters] = [0, 0]
-    for (const { offset, index, position } of partition.unmigrated.from(first)) {
+    for (const { offset, index, position, timeMs } of partition.unmigrated.from(first)) {
+      // The retention removes whole segments, so each may hold only a small part of it.
+      if (rows.length > 0 && !view.fits({ ...placeholder, bytes, lastMs: timeMs })) break
       if (!log.covers(index)) await log.moveTo(index)
       const logged = log.find({ index, position, count: 1 })
       if (logged === undefined) throw new MeshError('Overloaded', `the log of this node lacks the offset ${offset}`)

@@ -1,7 +1,12 @@
 /**
  * One pass of the cleaner over a partition (ADR 50). It maps the keys of the dirty messages to their last offsets, and
  * then goes through the segments from the oldest on. So no message is removed before the older ones of its key.
+ *
+ * The exception is a segment with lost messages, which stays as it is, so that a copy of its file can be put back. The
+ * pass cleans the other segments, and then fails. So no tombstone expires while an older value may remain.
  */
+
+import { MeshError } from '../../../wire/errors.ts'
 import { runInTimeSlices } from '../../base/time-slice.ts'
 import {
   type CleanerStep,
@@ -16,6 +21,7 @@ import {
 } from '../../machine/index.ts'
 import type { StoredRange } from '../record.ts'
 import { Bitmap } from './bitmap.ts'
+import { KeptCharges } from './kept-charges.ts'
 import { type KeyedMessage, keysOfRange } from './keys.ts'
 import { OffsetMap } from './offset-map.ts'
 import { messagesIn, recordsOf, remainderOf, type SegmentSource } from './rewrite-pages.ts'
@@ -43,10 +49,9 @@ export class Pass {
   readonly #lastOffsets: OffsetMap
   #end: number
   #tombstonesEnd = 0
-  /** What the remaining messages so far count toward quotas, and that sum at each of `#chargeEnds` that was passed. */
-  #charge = 0
-  readonly #charges: number[] = []
-  #chargeEnds: readonly number[] = []
+  readonly #charges: KeptCharges
+  /** Describes the last lost messages that the pass has met. */
+  #loss: MeshError | undefined
 
   /** The segments below the end of the plan must be closed. */
   constructor(from: SegmentSource, view: CleaningView, { end, expiredTo }: PassPlan, keysMax = KEYS_MAX) {
@@ -56,6 +61,7 @@ export class Pass {
     this.#dirtyFrom = Math.max(this.#first, view.cleaning.cleanedTo)
     this.#end = Math.min(end, view.cleaning.closedTo)
     this.#expiredTo = expiredTo
+    this.#charges = new KeptCharges(view)
     this.#lastOffsets = new OffsetMap(Math.min(keysMax, Math.max(0, this.#end - this.#dirtyFrom)))
   }
 
@@ -63,23 +69,34 @@ export class Pass {
   async *steps(): AsyncGenerator<CleanerStep> {
     const segments = [...this.#view.partition.segments]
     for (const segment of segments)
-      if (segment.first < this.#end && this.#dirtyFrom < this.#end) await this.#mapKeys(segment)
+      if (segment.first < this.#end && this.#dirtyFrom < this.#end) await this.#unlessLost(this.#mapKeys(segment))
     const end = this.#end
-    this.#chargeEnds = this.#view.chargeEnds(end)
     let group: Examined[] = []
     for (const segment of segments) {
       if (segment.first >= end || segment.next <= this.#view.partition.first) continue
-      const examined = await this.#examine(segment)
-      if (group.length > 0 && !this.#mayJoin(group, examined)) {
+      const examined = await this.#unlessLost(this.#examine(segment))
+      if (examined === undefined || (group.length > 0 && !this.#mayJoin(group, examined))) {
         yield* this.#rewrite(group)
         group = []
       }
-      group.push(examined)
+      if (examined === undefined) this.#charges.skip(segment)
+      else group.push(examined)
     }
     yield* this.#rewrite(group)
-    this.#addCharge(end, 0)
-    const charges = { chargeEnds: this.#chargeEnds, charges: this.#charges }
-    yield { type: 'finishCleaning', end, expiredTo: this.#expiredTo, tombstonesEnd: this.#tombstonesEnd, ...charges }
+    yield* this.#charges.steps(end)
+    if (this.#loss !== undefined) throw this.#loss
+    yield { type: 'finishCleaning', end, expiredTo: this.#expiredTo, tombstonesEnd: this.#tombstonesEnd }
+  }
+
+  /** Resolves with undefined if the work has met lost messages. */
+  async #unlessLost<Result>(work: Promise<Result>): Promise<Result | undefined> {
+    try {
+      return await work
+    } catch (error) {
+      if (!(error instanceof MeshError) || error.code !== 'OffsetGone') throw error
+      this.#loss = error
+      return undefined
+    }
   }
 
   async #mapKeys(segment: StreamSegment): Promise<void> {
@@ -138,7 +155,7 @@ export class Pass {
     let bytes = 0
     for (const [i, { length }] of (batch === undefined ? kept.messages! : [batch]).entries()) {
       bytes += length
-      this.#addCharge(offset + i, length + MESSAGE_OVERHEAD_BYTES)
+      this.#charges.add(offset + i, kept.session, length + MESSAGE_OVERHEAD_BYTES)
     }
     sums.recordBytes += recordBytesOf(
       batch === undefined ? envelope : { ...envelope, decodedBytes },
@@ -149,12 +166,6 @@ export class Pass {
     sums.bytes += bytes
     sums.expansionBytes += Math.max(0, (decodedBytes ?? 0) - bytes)
     sums.messages += messagesIn(kept)
-  }
-
-  #addCharge(offset: number, bytes: number): void {
-    while ((this.#chargeEnds[this.#charges.length] ?? Number.POSITIVE_INFINITY) <= offset)
-      this.#charges.push(this.#charge)
-    this.#charge += bytes
   }
 
   #mayJoin(group: readonly Examined[], next: Examined): boolean {

@@ -22,6 +22,7 @@ export interface RewriterOptions extends SegmentSource {
   /** Whether the present state still has the segment. */
   readonly isCurrent: (segment: StreamSegment) => boolean
   readonly onWrongSize: (segment: StreamSegment) => void
+  readonly onSourceLost: (rewrite: Rewrite) => void
   readonly onProgress: () => void
   readonly onStallEnded: () => void
   readonly onFatal: (error: unknown) => void
@@ -33,6 +34,8 @@ export class Rewriter {
   readonly #waiting = new Map<string, Rewrite>()
   readonly #readers: (() => void)[] = []
   #interrupt = new AbortController()
+  /** The last rewrite that was reported to `onSourceLost`. */
+  #lacksSource: Rewrite | undefined
   #isRunning = false
   #isStalled = false
 
@@ -127,9 +130,15 @@ export class Rewriter {
       if (signal.aborted) return false
       if (error instanceof WrongSizeError) onWrongSize(segment)
       else if (!(error instanceof MeshError)) throw error
-      // A member may still send the source's pages. Until then only a complete copy may take the place of the source.
-      else if (error.code === 'Overloaded' && isCurrent(segment)) return await this.#copy(segment, signal)
-      else if (pages.has(segment.name)) pages.want(segment, 0, segment.pages)
+      // Only a complete copy may take the place of the sources, which still have their other messages.
+      else if (isCurrent(segment)) {
+        const isCopied = await this.#copy(segment, signal)
+        if (!isCopied && error.code === 'OffsetGone' && this.#lacksSource !== rewrite) {
+          this.#lacksSource = rewrite
+          this.#options.onSourceLost(rewrite)
+        }
+        return isCopied
+      } else if (pages.has(segment.name)) pages.want(segment, 0, segment.pages)
     }
     return true
   }

@@ -1,11 +1,10 @@
 /** Decides from a topic's configs when a partition is cleaned, and up to which offset. */
+
+import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
-/**
- * Without `segment.ms`, a segment is closed after this time. If no config says when to clean, it is also the least
- * time for which a replaced record stays, so that consumers near the end see every update.
- */
-const DEFAULT_DELAY_MS = 5 * 60_000
+/** An early pass needs dirty messages of this share of the quota's room, or of the partition's clean part. */
+const URGENT_DIRTY_SHARE = 1 / 8
 
 export interface CleanerSettings {
   readonly lagMsMin: number
@@ -36,10 +35,10 @@ export function cleanerSettingsOf(config: string): CleanerSettings {
     lagMsMin = 0,
     lagMsMax = Number.POSITIVE_INFINITY,
     dirtyRatioMin = 0.5,
-    segmentMs = DEFAULT_DELAY_MS,
+    segmentMs = CLEANING_DELAY_MS,
     segmentBytes = 2 ** 30,
   ] = given
-  const usualLagMs = given.every((value) => value === undefined) ? DEFAULT_DELAY_MS : lagMsMin
+  const usualLagMs = given.every((value) => value === undefined) ? CLEANING_DELAY_MS : lagMsMin
   const deleteRetentionMs = numberOf('delete.retention.ms') ?? 86_400_000
   return { lagMsMin, usualLagMs, lagMsMax, deleteRetentionMs, dirtyRatioMin, segmentMs, segmentBytes }
 }
@@ -64,7 +63,8 @@ export function dueWork(
   settings: CleanerSettings,
   nowMs: number,
 ): { readonly closeAt?: number; readonly pass?: PassPlan } {
-  const { partition, cleaning, isUrgent } = view
+  const { partition, cleaning } = view
+  const isUrgent = view.hasManyAborted || relievesQuota(view)
   const { first, stable, segments, tail } = partition
   const lagMs = isUrgent ? settings.lagMsMin : settings.usualLagMs
   const ageAt = (offset: number) =>
@@ -92,6 +92,17 @@ export function dueWork(
   // A segment that keeps growing would never be older than the lag.
   const holdsBack = rolls && activeFrom < tail.first && oldEnd <= activeFrom && ageAt(activeFrom) >= lagMs
   return holdsBack ? { closeAt: tail.first } : {}
+}
+
+/**
+ * Whether a payer is close to its quota, and enough is dirty for a pass to help. Without the second condition, a user
+ * whose current values nearly fill the quota would cause a pass with each write.
+ */
+function relievesQuota(view: CleaningView): boolean {
+  const { quotaRoom, cleaning, partition } = view
+  if (quotaRoom === undefined) return false
+  const clean = bytesBelow(view, cleaning.cleanedTo)
+  return bytesBelow(view, partition.stable) - clean >= URGENT_DIRTY_SHARE * Math.min(quotaRoom, clean)
 }
 
 /** Estimates the size of the partition's messages below `end`. */

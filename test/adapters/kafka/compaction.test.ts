@@ -11,6 +11,11 @@ import { newName, useCluster, wireClientOf } from './cluster.ts'
 const mesh = useCluster(1, { ...REDIS_PORT, amqp: { listen: '127.0.0.1:0' } })
 const PROMPT = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' }
 
+async function openChannel() {
+  const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`))
+  return (await connection.createChannel()).on('error', () => {})
+}
+
 async function setUp(configs: Record<string, string>) {
   const [kafka, sdk, topic] = [await wireClientOf(mesh()), await mesh().client('n1'), newName()]
   await kafka.createTopic(topic, 1, configs)
@@ -41,8 +46,7 @@ async function setUp(configs: Record<string, string>) {
       return letters
     },
     async firstOverAmqp(start: string | number) {
-      const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`))
-      const channel = await connection.createChannel()
+      const channel = await openChannel()
       await channel.prefetch(10)
       const message = await new Promise<amqp.ConsumeMessage | null>((resolve, reject) => {
         channel.consume(topic, resolve, { arguments: { 'x-stream-offset': start } }).catch(reject)
@@ -67,7 +71,7 @@ it('A cleaned batch stays compressed, and a topic with a compaction lag keeps ev
     { offset: 4, value: 'd'.repeat(500) },
     { offset: 5, value: null },
   ])
-  expect((await sdk.stream(topic).stats()).messages).toBe(4)
+  expect((await sdk.stream(topic).stats()).messages).toBe(3)
   expect(await lagging.offsets()).toEqual([0, 1, 2])
   expect((await kafka.produce(topic, ['no key'], GZIP)).errorCode).toBe(Code.invalidRecord)
 })
@@ -109,5 +113,55 @@ it('A topic that gains compaction keeps its records without a key, and has group
     for (const { key = '-' } of await sdk.queue(group.name).receive({ max: 9, waitMs: 1_000 })) keys.push(key)
   expect(keys.sort().join('')).toBe('----ab')
   expect(await alter(PROMPT)).toBe(Code.invalidConfig)
-  await expect(redisAt(mesh()).xlen(topic)).rejects.toThrow('WRONGTYPE')
+  await expect(redisAt(mesh()).xlen(topic)).rejects.toThrow(/WRONGTYPE.*below the offset 7/)
+  await write('e')
+  await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset: 7 }] }] })
+  expect(await redisAt(mesh()).xlen(topic)).toBe(1)
+})
+
+it('Statistics count the keys with a value, and a topic without one is empty', async () => {
+  const { sdk, topic, write } = await setUp({ 'cleanup.policy': 'compact' })
+  const channel = await openChannel()
+  const counts = async () => [
+    (await sdk.stream(topic).stats()).messages,
+    (await sdk.admin.streams()).find(({ stream }) => stream === topic)!.messages,
+    (await channel.checkQueue(topic)).messageCount,
+  ]
+  await write('abacC')
+  expect(await counts()).toEqual([2, 2, 2])
+  await expect((await openChannel()).deleteQueue(topic, { ifEmpty: true })).rejects.toThrow('not empty')
+  await write('AB')
+  expect(await counts()).toEqual([0, 0, 0])
+  await channel.deleteQueue(topic, { ifEmpty: true })
+  await expect(sdk.stream(topic).stats()).rejects.toMatchObject({ code: 'NotFound' })
+})
+
+it('Tools see the default of segment.ms that the cleaner uses, and the size that it leaves', async () => {
+  const { kafka, topic, alter, untilOffsets } = await setUp({ 'cleanup.policy': 'compact' })
+  const resources = [{ resourceType: 2, resourceName: topic, configurationKeys: ['segment.ms'] }]
+  expect((await kafka.call('DescribeConfigs', { resources })).results[0]!.configs).toMatchObject([{ value: '300000' }])
+  const size = async () =>
+    (await kafka.call('DescribeLogDirs', { topics: [{ topic, partitions: [0] }] })).results[0]!.topics[0]!
+      .partitions[0]!.partitionSize
+  await kafka.produce(
+    topic,
+    [...'aaab'].map((key) => ({ key, value: key.repeat(10_000) })),
+  )
+  expect(await size()).toBeCloseTo(40_000, -3)
+  await alter(PROMPT)
+  await untilOffsets([2, 3])
+  expect(await size()).toBeCloseTo(20_000, -3)
+})
+
+it('More partitions than the cleaner takes at once are all cleaned and counted', async () => {
+  const [kafka, sdk, topic] = [await wireClientOf(mesh()), await mesh().client('n1'), newName()]
+  const partitions = Array.from({ length: 12 }, (_, partition) => ({ partition }))
+  await kafka.createTopic(topic, partitions.length, PROMPT)
+  const records = ['old', 'new'].map((value) => ({ key: 'k', value }))
+  await Promise.all(partitions.map((each) => kafka.produce(topic, records, each)))
+  for (const each of partitions)
+    await expect
+      .poll(() => kafka.fetch(topic, 0, each), { timeout: 120_000 })
+      .toMatchObject({ records: [{ value: 'new' }] })
+  expect((await sdk.stream(topic).stats()).messages).toBe(partitions.length)
 })

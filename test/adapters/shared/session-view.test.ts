@@ -130,6 +130,7 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   streamMetadata: (view) => view.streamMetadata('shop.events') !== undefined,
   allStreamMetadata: (view) => view.allStreamMetadata().some(({ name }) => name === 'shop.events'),
   streamCounts: (view) => view.streamCounts('shop.events') !== undefined,
+  countedStream: async (view) => (await view.countedStream('shop.events')) !== undefined,
   streamInfo: (view) => isRead(view.streamInfo('shop.events')),
   partition: (view) => view.partition('shop.events', 0) !== undefined,
   readablePartition: (view) => view.readablePartition('shop.events', 0) !== undefined,

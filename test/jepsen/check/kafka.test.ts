@@ -81,7 +81,10 @@ describe('the checker of the workload kafka', () => {
 
   it('is inconclusive if the cleaner has removed none of many replaced records', () => {
     const ids = Array.from({ length: 400 }, (_, id) => id)
-    const run = history().produce(ids, at(0), 'ok', COMPACTED).fetched(rows(...ids), { partition: COMPACTED }).drained()
+    const run = history()
+      .produce(ids, at(0), 'ok', COMPACTED)
+      .fetched(rows(...ids), { partition: COMPACTED })
+      .drained()
     expect(checkKafka(run.history, { concurrency: 1 }).valid).toBe('unknown')
     expect(run.fetched(rows(...ids).slice(1), { partition: COMPACTED }).verdict).toEqual(good)
   })

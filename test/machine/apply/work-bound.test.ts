@@ -1,7 +1,7 @@
 /** Whatever the state and the commands, one entry does a bounded amount of work. */
 import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'
-import type { Machine } from '../../../node/machine/index.ts'
+import { CHARGE_ENDS_MAX, type CleanerStep, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { fc, runs } from '../../support/property.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
@@ -122,4 +122,30 @@ it('Adopting a prefix counts its scan of all queues as work', () => {
   const adopt = (i: number) => client.controlFrame({ type: 'addVirtualHost', virtualHost: `v${i}`, adopt: true })
   world.apply(...Array.from({ length: 2 * fitting }, (_, i) => adopt(i)))
   expect(world.machine.routing.prefixes.size).toBe(fitting)
+})
+
+it.each<CleanerStep>([
+  { type: 'closeSegment', end: 0 },
+  { type: 'finishCleaning', end: 0, expiredTo: 0, tombstonesEnd: 0 },
+  {
+    type: 'lowerCharges',
+    payer: 'ann',
+    ends: [...Array(CHARGE_ENDS_MAX).keys()],
+    sizes: Array(CHARGE_ENDS_MAX).fill(0),
+  },
+])("The cleaner's command $type takes effect only while its entry has work left", (step) => {
+  const { world, client } = scene(new World())
+  client.control({ type: 'declareStream', stream: 'c', retention: {}, compacted: true, partitions: 1_000 })
+  const { stream, cleaning } = world.machine.streams.cleaning('c', 0)!
+  const target = { stream: 'c', streamId: stream.id, partition: 0 }
+  const frames = Array.from(
+    { length: 200 },
+    (_, revision) => ({ kind: 'node', command: { ...step, ...target, revision, nextRevision: revision + 1 } }) as const,
+  )
+  world.apply(...frames)
+  expectBounded(world.machine)
+  const { revision } = cleaning
+  expect(revision).toBeLessThan(frames.length)
+  world.apply(frames[revision]!)
+  expect(cleaning.revision).toBe(revision + 1)
 })

@@ -606,7 +606,8 @@ export const invariants: readonly Invariant[] = [
           if (first === next) continue
           const oldest = segments[0] ?? tail.oldest(1)
           const isHeld = oldest.first <= first && first < oldest.next
-          const isTooLarge = first >= grace.end && partition.bytes - oldest.bytes >= retention.bytes
+          const growth = segments.slice(1).reduce((sum, { growthBytes = 0 }) => sum + growthBytes, 0)
+          const isTooLarge = first >= grace.end && partition.bytes - oldest.bytes - growth >= retention.bytes
           if (!isHeld || isTooLarge) yield `the oldest messages of '${name}'`
           const latestMs =
             Math.max(Math.max(partition.oldest!.lastMs, grace.sinceMs) + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN

@@ -18,6 +18,7 @@ export const SHARING_SECTIONS = [
   Section.unmatchedUnread,
   Section.retentionGrace,
   Section.partitionCharges,
+  Section.partitionWriters,
 ]
 
 const commands: ControlCommand[] = [
@@ -34,6 +35,7 @@ const commands: ControlCommand[] = [
   { type: 'declareGroup', stream: 'outgrown', queue: 'outgrown.g', match: ['other'] },
   { type: 'setUser', user: 'payer', rights: { publish: ['#'] }, quotas: { diskBytes: 1000 } },
   { type: 'declareStream', stream: 'charged', retention: {}, bind: ['charged'] },
+  { type: 'declareStream', stream: 'charged.keys', retention: {}, bind: ['charged'], compacted: true },
 ]
 
 export function withSharing(checkpoint: Restart): Restart {

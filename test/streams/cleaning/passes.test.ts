@@ -1,6 +1,10 @@
 /** When the cleaner runs, and what happens to a pass that meets quotas, damage and full disks. */
+
+import { gzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
+import { GZIP } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { ReplayedPages } from '../../../node/backup/replayed-pages.ts'
+import { Snapshots } from '../../../node/gateway/queries/compacted/snapshots.ts'
 import { Machine } from '../../../node/machine/index.ts'
 import { pageBytes } from '../../../node/streams/page.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -52,6 +56,12 @@ describe('the configs', () => {
     ])
   })
 
+  it('do not end a pass if they are set to the same values', async () => {
+    const { write, clean, configure } = compactedTopic()
+    write(rowsOf('aa'))
+    expect(await clean(9, async () => configure(PROMPT) === 'ok')).toContain('finishCleaning')
+  })
+
   it('apply to a pass that has begun', async () => {
     const topic = compactedTopic()
     topic.write(rowsOf('aa'))
@@ -93,16 +103,80 @@ it('A restart during a migration changes neither the times of the tail nor the r
   expect((await fetch()).map(({ offset }) => offset)).toEqual([1, 2, 3, 4])
 })
 
+it.each([
+  ['ab', undefined],
+  ['aa', 'a stream that still has compacted messages below the offset 2'],
+])('Redis can use a topic that loses compaction unless the cleaner has rewritten it: %s', async (letters, refusal) => {
+  const { world, write, clean, configure } = compactedTopic()
+  write(rowsOf(letters))
+  await clean()
+  configure({}, false)
+  expect(world.machine.redis.whyUnusable('c')).toBe(refusal)
+})
+
+it('A migrated topic expires its old records on time', async () => {
+  const topic = compactedTopic({}, { version: 5 })
+  topic.configure({}, true, { ageMs: 10_000 })
+  topic.write(rowsOf('a'))
+  topic.world.advance(9_000)
+  topic.write(rowsOf('b'))
+  topic.world.machine.raise(MACHINE_VERSION)
+  expect([await cleanedAfter(topic, 1), await cleanedAfter(topic, 3_000)]).toEqual(['ab', 'b'])
+})
+
+it('The scan for a snapshot ends when no reader has asked for it for a while', async () => {
+  const { world, write, reader } = compactedTopic()
+  write(rowsOf('aa'))
+  let nowMs = 0
+  const snapshots = new Snapshots({ now: () => nowMs, defer: queueMicrotask }, reader)
+  const ask = (offset: number) => snapshots.windowAt(world.machine.streams.cleaning('c', 0)!, offset, 2)
+  const scans = [ask(0), ask(1)]
+  nowMs = 60_000
+  const results = await Promise.allSettled([...scans, ask(1)])
+  expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled'])
+})
+
+function payerOf({ world, client }: Topic, user: string, diskBytes: number) {
+  client.control({ type: 'setUser', user, rights: { queues: ['#'], publish: ['#'] }, quotas: { diskBytes } })
+  return { from: world.open({ user, isLocal: true }), used: () => world.machine.users.usage(user).diskBytes }
+}
+
+it('Users who share a partition pay only for their own remaining records', async () => {
+  const topic = compactedTopic()
+  const [ann, bob] = [payerOf(topic, 'ann', 1e6), payerOf(topic, 'bob', 1e6)]
+  for (const [ofBob, ofNobody] of ['bx', 'cy', 'dz']) {
+    topic.write(rowsOf(ofBob!), bob)
+    topic.write(rowsOf(ofNobody!))
+    topic.write(rowsOf('a'), ann)
+  }
+  const ofThree = bob.used()
+  await topic.clean()
+  expect([ann.used(), bob.used()]).toEqual([ofThree / 3, ofThree])
+})
+
+it('A record still counts when the partition has forgotten its session', async () => {
+  const topic = compactedTopic(PROMPT, { hasTwin: false })
+  const ann = payerOf(topic, 'ann', 1e6)
+  topic.write(rowsOf('a'), ann)
+  const ofOne = ann.used()
+  for (let i = 0; i < 128; i++) topic.write(rowsOf('b'), { from: topic.world.open({ user: 'ann', isLocal: true }) })
+  await topic.clean()
+  expect([topic.world.machine.streams.cleaning('c', 0)!.cleaning.writers.size, ann.used()]).toEqual([128, 2 * ofOne])
+})
+
+it('A user whose current values nearly fill the quota does not cause a pass with each write', async () => {
+  const topic = compactedTopic({})
+  const ann = payerOf(topic, 'ann', 100_000)
+  topic.write([{ key: 'large', value: 'x'.repeat(85_000) }], ann)
+  expect(await topic.clean()).toContain('finishCleaning')
+  topic.write(rowsOf('a'), ann)
+  expect(await topic.clean()).toEqual([])
+})
+
 it('A user near the quota diskBytes gets an early pass, and then pays only for what remains', async () => {
-  const { world, client, write, clean } = compactedTopic({})
-  client.control({
-    type: 'setUser',
-    user: 'ann',
-    rights: { queues: ['#'], publish: ['#'] },
-    quotas: { diskBytes: 2_000 },
-  })
-  const from = world.open({ user: 'ann', isLocal: true })
-  const used = () => world.machine.users.usage('ann').diskBytes
+  const topic = compactedTopic({})
+  const { write, clean } = topic
+  const { from, used } = payerOf(topic, 'ann', 2_000)
   write(rowsOf('ab'), { from })
   const ofTwo = used()
   for (let round = 0; round < 2; round++) {
@@ -124,7 +198,7 @@ describe('a rewrite', () => {
     })
     await world.pass(3_000)
     return {
-      world,
+      ...topic,
       source: world.seals[0]!.segment,
       segment: world.machine.streams.segments()[0]!,
       node: world.nodes[1]!,
@@ -167,13 +241,46 @@ describe('a rewrite', () => {
     expect([node.file(segment), node.errors]).toEqual([world.nodes[0]!.file(segment), []])
   })
 
-  it('is not planned over lost pages', async () => {
-    const { world, write, clean } = compactedTopic()
+  it('keeps a source that all nodes have just lost a page of, until the records are deleted', async () => {
+    const { world, client, node, source } = await rewritten(({ world }) => {
+      for (const each of world.nodes) each.corrupt(world.seals[0]!.segment, 0)
+    })
+    await world.pass(10_000)
+    expect([node.segments.holdsBackCheckpoints, node.names.includes(source.name)]).toEqual([true, true])
+    expect(JSON.stringify(node.errors)).toContain('a cleaned segment cannot be written')
+    client.control({ type: 'trimStream', stream: 'c', partition: 0, offset: source.next })
+    await world.pass(3_000)
+    expect(node.segments.holdsBackCheckpoints).toBe(false)
+  })
+
+  it('leaves out a segment with lost pages, and no tombstone expires until its records are deleted', async () => {
+    const topic = compactedTopic({ ...PROMPT, 'delete.retention.ms': '0' })
+    const { world, client, write, clean, fetch } = topic
     write(rowsOf('ab'))
     await clean()
     world.nodes[0]!.corrupt(world.seals[0]!.segment, 0)
-    write(rowsOf('Ac'))
-    await expect(clean()).rejects.toMatchObject({ code: 'OffsetGone' })
+    write(rowsOf('Acc'))
+    for (let i = 0; i < 2; i++) await expect(clean()).rejects.toThrow('the offsets 0 to 1 are damaged')
+    expect((await fetch(2)).map(({ offset }) => offset)).toEqual([2, 4])
+    client.control({ type: 'trimStream', stream: 'c', partition: 0, offset: 2 })
+    expect([await cleanedAfter(topic, 1), await cleanedAfter(topic, 1)]).toEqual(['Ac', 'c'])
+  })
+
+  it('that compresses less than the producer pushes no value out of the retention', async () => {
+    const { world, write, clean, fetch, configure } = compactedTopic()
+    const bytes = () => world.machine.streams.partition('c', 0)!.bytes
+    const compression = { ...GZIP, compress: (input: Uint8Array) => gzipSync(input, { level: 9 }) }
+    write(rowsOf('p'))
+    const before = bytes()
+    write(
+      [...'aab'].map((key, i) => ({ key, value: 'abc'.repeat(i * 100_000) })),
+      { form: 'gzip', compression },
+    )
+    const limit = bytes() - before + 1
+    configure(PROMPT, true, { bytes: limit })
+    await clean()
+    expect((await fetch()).map(({ key }) => key)).toEqual(['p', 'a', 'b'])
+    expect(bytes() - before).toBeGreaterThan(limit)
   })
 
   it('is repeated for the backup of a node that has written none of its files', async () => {

@@ -28,6 +28,8 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
   const { machine } = world
   const producer = topic.transactional('p', 900_000)
   const written: Written[] = []
+  client.control({ type: 'setUser', user: 'ann', rights: { queues: ['#'], publish: ['#'] } })
+  const from = world.open({ user: 'ann', isLocal: true })
   const readable = () =>
     written.filter(
       ({ row, state }) => state === 'committed' && row.offset >= offsets().first && row.offset < offsets().stable,
@@ -46,6 +48,7 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
     const form = machine.version > 5 ? random.oneOf('messages', 'stored', 'gzip') : 'messages'
     const first = topic.write(rows, {
       form,
+      ...(!isOpen && random.chance(0.5) && { from }),
       timestampMs: random.below(1_000),
       producer: isOpen ? producer.next(rows.length, 'c') : undefined,
     })
@@ -80,6 +83,7 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
       readable().flatMap((each) => (present.has(each.row.offset) || mustStay(each) ? [each.row] : [])),
     )
     expectEqual(valuesOf(rows), valuesOf(expected()))
+    if (machine.streams.cleaning('c', 0) !== undefined) expectEqual(await topic.count(), valuesOf(rows).length)
     const from = offsets().first + random.below(20)
     expectEqual(
       await topic.fetch(from),
@@ -119,6 +123,7 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
     }
     machine.raise(MACHINE_VERSION)
   }
+  client.control({ type: 'setUser', user: 'ann', quotas: { diskBytes: 2 ** 30 } })
   for (let i = 0; i < 24; i++) {
     change()
     if (random.chance(0.4)) await clean()
@@ -138,6 +143,11 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
     lastsOf(expected()).filter((row) => row.value !== null || row === expected().at(-1)),
   )
   expectEqual([await topic.clean(), world.nodes[0]!.errors], [[], []])
+  const emptyAt = [machine.streams.info('c')!.identity, offsets().stable] as const
+  const hasChanged = random.chance(0.5)
+  if (hasChanged) write()
+  client.control({ type: 'deleteStream', stream: 'c', ifEmpty: true, emptyAt })
+  expectEqual(machine.streams.info('c') !== undefined, hasChanged)
 }
 
 it('A compacted topic keeps the last value of each key and all that its configs promise, and in the end nothing else', async () => {
@@ -146,5 +156,5 @@ it('A compacted topic keeps the last value of each key and all that its configs 
     fc.asyncProperty(fc.noBias(fc.nat()), (seed) => run(new Chooser(seed), seen)),
     { numRuns: runs(100), endOnFailure: true },
   )
-  expect([...seen].sort()).toEqual(['closeSegment', 'finishCleaning', 'migrateRows', 'rewriteSegments'])
+  expect([...seen].sort()).toEqual(['closeSegment', 'finishCleaning', 'lowerCharges', 'migrateRows', 'rewriteSegments'])
 }, 600_000)

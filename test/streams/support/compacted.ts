@@ -2,6 +2,7 @@
 import { batchOf, GZIP } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { BatchReader } from '../../../node/adapters/kafka/records/batch-reader.ts'
 import { recordOf } from '../../../node/adapters/kafka/records/message.ts'
+import { KeyCounts } from '../../../node/gateway/queries/compacted/key-counts.ts'
 import { CompactedReads } from '../../../node/gateway/queries/compacted/reads.ts'
 import { Snapshots } from '../../../node/gateway/queries/compacted/snapshots.ts'
 import { PartitionReader } from '../../../node/gateway/queries/partition-reader.ts'
@@ -48,9 +49,9 @@ class Restarting extends Replicas {
 
 export function compactedTopic(
   configs: Record<string, string> = PROMPT,
-  { version = MACHINE_VERSION, nodes = 1 } = {},
+  { version = MACHINE_VERSION, nodes = 1, hasTwin = true, countBytesMax = 2 ** 20 } = {},
 ) {
-  const world = new Restarting({ version, nodes })
+  const world = new (hasTwin ? Restarting : Replicas)({ version, nodes })
   const { machine } = world
   const { client, declare, transactional } = producerScene({}, world, version)
   client.control({ type: 'deleteStream', stream: 's' })
@@ -72,6 +73,7 @@ export function compactedTopic(
   }
   const reader = new PartitionReader(options)
   const reads = new CompactedReads(options, reader, new Snapshots(clock, reader, 3))
+  const keyCounts = new KeyCounts(options, reader, countBytesMax)
   const streamId = machine.streams.metadata('c')!.id
   const offsets = () => machine.streams.partition('c', 0)!.offsets
 
@@ -87,19 +89,31 @@ export function compactedTopic(
     client,
     transactional,
     offsets,
-    configure(given: Record<string, string>, compacted = true): string {
+    reader,
+    /** Returns the number of keys in the SDK's statistics, or why it is not known. */
+    async count(waitMs?: number) {
+      const { uncounted, partitions } = await world.run(() => keyCounts.counted(machine.streams.info('c')!, waitMs))
+      return uncounted ?? partitions[0]!.count
+    },
+    configure(given: Record<string, string>, compacted = true, retention = {}): string {
       const change = { compacted, config: JSON.stringify(given), formerConfig: machine.streams.metadata('c')!.config }
-      return codeOf(client.control({ type: 'configureStream', stream: 'c', retention: {}, ...change }))
+      return codeOf(client.control({ type: 'configureStream', stream: 'c', retention, ...change }))
     },
     /** Returns the first offset, or the code of the rejection. */
     write(
       rows: readonly Omit<Row, 'offset'>[],
-      { form = 'messages', producer = undefined as BatchProducer | undefined, from = writer, timestampMs = 5 } = {},
+      {
+        form = 'messages',
+        producer = undefined as BatchProducer | undefined,
+        from = writer,
+        timestampMs = 5,
+        compression = GZIP,
+      } = {},
     ) {
       const batch = new BatchReader(
         batchOf(
           rows.map((row) => ({ ...row, timestamp: timestampMs })),
-          form === 'gzip' ? GZIP : {},
+          form === 'gzip' ? compression : {},
         ),
         2 ** 20,
       )

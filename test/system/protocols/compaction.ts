@@ -38,7 +38,7 @@ export const tableWriter: Role = (context) => {
   }
 }
 
-export async function checkTable({ sdk, history }: Context, topic: string): Promise<void> {
+export async function checkTable({ sdk, kafka, history }: Context, topic: string): Promise<void> {
   const { confirmed, unknown } = history.tables.get(topic)!
   const found = new Map<string, string | null>()
   for await (const { key, body, deleted } of sdk.stream(topic).read({ follow: false }))
@@ -51,6 +51,10 @@ export async function checkTable({ sdk, history }: Context, topic: string): Prom
       `${key} of ${topic} is ${value?.slice(0, 9)}, not ${expected?.slice(0, 9)}`,
     )
   }
-  const { messages, partitions } = await sdk.stream(topic).stats()
-  if (history.isUpgraded && messages < partitions[0]!.next) history.counts.cleanedReads++
+  const { messages, isUpperBound } = await sdk.stream(topic).stats({ consistent: true })
+  const keys = [...confirmed.values()].filter((value) => value !== null).length
+  if (unknown.size === 0 && !isUpperBound && messages !== keys)
+    throw new Violation('statistics count the keys of a compacted topic', `${topic} has ${keys}, not ${messages}`)
+  const { records, next = 0 } = await kafka.use((client) => client.fetch(topic, 0))
+  if (history.isUpgraded && records.length < next) history.counts.cleanedReads++
 }

@@ -3,7 +3,7 @@
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { amqpDefaultsOf, Protocol, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { RETENTION_LIMITS, STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
+import { messageCount, RETENTION_LIMITS, STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
@@ -23,6 +23,7 @@ import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
 import { isReplyAddress, REPLY_TO } from './reply-address.ts'
+import { streamDeletion } from './stream-deletion.ts'
 import { streamBehind } from './stream-reader.ts'
 
 /** The ready messages and the consumers of a queue. */
@@ -139,7 +140,7 @@ export class Queues {
   /** Serves `queue.delete` for a stream. As in RabbitMQ, `if-unused` has no effect on a stream. */
   async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
     await this.#raw
-      .command({ type: 'deleteStream', stream: this.#host.fullName(queue), ifEmpty })
+      .command(await streamDeletion(this.#view, this.#host.fullName(queue), ifEmpty))
       .catch((error: unknown) => {
         throw ifEmpty && hasCode(error, 'Precondition')
           ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
@@ -252,7 +253,8 @@ export class Queues {
     } catch (error) {
       const stream = this.#streamOf(queue, error)
       if (stream === undefined) throw ofQueue(this.#host, error, queue)
-      return { ready: stream.messages, consumers: 0 }
+      const info = await this.#view.countedStream(stream.name)
+      return { ready: messageCount(info?.partitions ?? []), consumers: 0 }
     }
   }
 

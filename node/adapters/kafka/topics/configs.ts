@@ -13,6 +13,7 @@ import {
   configOf,
   configsOf,
   consistent,
+  defaultOf,
   defaultsOf,
   listOf,
   settings,
@@ -47,9 +48,9 @@ export function checkedConfigs(given: readonly GivenConfig[]): Configs {
 }
 
 export function describedConfigs(configs: Configs, withSynonyms = false) {
-  return Object.entries(settings).map(([name, { type, initial }]) => {
+  return Object.entries(settings).map(([name, { type }]) => {
     const own = name in configs ? [{ name, value: configs[name], source: Source.topic }] : []
-    const all = [...own, { name, value: initial, source: Source.initial }]
+    const all = [...own, { name, value: defaultOf(configs, name), source: Source.initial }]
     const [{ value, source }] = all as [(typeof all)[number]]
     return {
       name,

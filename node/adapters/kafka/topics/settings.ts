@@ -4,7 +4,7 @@
  * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
  */
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
-import type { RetentionLimits, StreamMetadata } from '../../../../wire/model/stream.ts'
+import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
 
 export const ConfigType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
@@ -73,6 +73,12 @@ export type Configs = Readonly<Record<string, string>>
 
 export function configOf(configs: Configs, name: string): string {
   return configs[name] ?? settings[name]!.initial
+}
+
+/** Returns the value that a config of this topic has while it is not set. */
+export function defaultOf(configs: Configs, name: string): string {
+  const isForCleaner = name === 'segment.ms' && listOf(configOf(configs, 'cleanup.policy')).includes('compact')
+  return isForCleaner ? String(CLEANING_DELAY_MS) : settings[name]!.initial
 }
 
 export function listOf(value: string): string[] {

@@ -4,15 +4,13 @@
  * these keys among the later dirty messages.
  */
 import type { Clock } from '../../../../raft/index.ts'
-import { releaseBuffer } from '../../../../wire/collections/buffer-pool.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
 import type { CleaningView } from '../../../machine/index.ts'
-import { Codec } from '../../../record-batches/compression.ts'
 import { Bitmap } from '../../../streams/cleaning/bitmap.ts'
-import { type KeyedMessage, keyOfMessage, keysOfBatch } from '../../../streams/cleaning/keys.ts'
+import type { KeyedMessage } from '../../../streams/cleaning/keys.ts'
 import { OffsetMap } from '../../../streams/cleaning/offset-map.ts'
-import { PAGE_BYTES_MAX, type PartitionReader } from '../partition-reader.ts'
+import type { PartitionReader } from '../partition-reader.ts'
+import { type KeySource, visitKeys } from './key-scan.ts'
 
 const WINDOW_KEYS_MAX = 2_000_000
 const WINDOW_OFFSETS_MAX = 2 ** 26
@@ -20,10 +18,11 @@ const WINDOW_OFFSETS_MAX = 2 ** 26
 const SHORT_SCAN_OFFSETS = 200_000
 /** The most scans that run or wait. */
 const SCANS_MAX = 1_024
+/** A scan ends if no reader has asked for it for this long. A waiting reader asks every second. */
+const UNWANTED_MS = 15_000
 /** The memory for finished windows, each of which also counts `WINDOW_OVERHEAD_BYTES`. */
 const CACHE_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_OVERHEAD_BYTES = 4_096
-const CODECS = Object.values(Codec)
 
 /** The offsets from `first` up to `end`. `replaced` counts from `first`. */
 export interface SnapshotWindow {
@@ -33,12 +32,11 @@ export interface SnapshotWindow {
 }
 
 export class Snapshots {
-  readonly #clock: Pick<Clock, 'now' | 'defer'>
-  readonly #reader: Pick<PartitionReader, 'read'>
+  readonly #source: KeySource
   readonly #keysMax: number
   /** The windows of each snapshot of a partition, the least recently extended first. */
   readonly #windows = new Map<string, SnapshotWindow[]>()
-  readonly #scans = new Map<string, Promise<SnapshotWindow>>()
+  readonly #scans = new Map<string, { readonly result: Promise<SnapshotWindow>; askedMs: number }>()
   /** The end of the last scan of each kind. One short and one long scan run at a time. */
   readonly #lastScans: Record<'short' | 'long', Promise<unknown>> = {
     short: Promise.resolve(),
@@ -47,8 +45,7 @@ export class Snapshots {
   #cachedBytes = 0
 
   constructor(clock: Pick<Clock, 'now' | 'defer'>, reader: Pick<PartitionReader, 'read'>, keysMax = WINDOW_KEYS_MAX) {
-    this.#clock = clock
-    this.#reader = reader
+    this.#source = { clock, reader }
     this.#keysMax = keysMax
   }
 
@@ -62,15 +59,17 @@ export class Snapshots {
       throw new MeshError('Overloaded', "this node has not reached the reader's snapshot yet")
     const snapshot = `${view.stream.id} ${view.number} ${view.cleaning.compactedFrom} ${end}`
     const key = `${snapshot} ${offset}`
+    const running = this.#scans.get(key)
+    if (running !== undefined) running.askedMs = this.#source.clock.now()
     const known =
-      this.#windows.get(snapshot)?.find((each) => each.first <= offset && offset < each.end) ?? this.#scans.get(key)
+      this.#windows.get(snapshot)?.find((each) => each.first <= offset && offset < each.end) ?? running?.result
     if (known !== undefined) return await known
     if (this.#scans.size >= SCANS_MAX)
       throw new MeshError('Overloaded', 'too many readers wait for snapshots of compacted streams')
     const kind = end - offset > SHORT_SCAN_OFFSETS ? 'long' : 'short'
-    const scan = this.#lastScans[kind].then(() => this.#scan(view, offset, end))
+    const scan = this.#lastScans[kind].then(() => this.#scan(key, view, offset, end))
     this.#lastScans[kind] = scan.catch(() => {})
-    this.#scans.set(key, scan)
+    this.#scans.set(key, { result: scan, askedMs: this.#source.clock.now() })
     const window = await scan.finally(() => this.#scans.delete(key))
     this.#remember(snapshot, window)
     return window
@@ -89,7 +88,7 @@ export class Snapshots {
     this.#windows.set(snapshot, windows)
   }
 
-  async #scan(view: CleaningView, first: number, snapshotEnd: number): Promise<SnapshotWindow> {
+  async #scan(name: string, view: CleaningView, first: number, snapshotEnd: number): Promise<SnapshotWindow> {
     const [lastOffsets, replaced] = [new OffsetMap(Math.min(this.#keysMax, snapshotEnd - first)), new Bitmap()]
     let end = Math.min(snapshotEnd, first + WINDOW_OFFSETS_MAX)
     const visit = ({ offset, key }: KeyedMessage) => {
@@ -102,45 +101,12 @@ export class Snapshots {
       // A clean message has no earlier one with its key.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
       if (offset >= snapshotEnd) return { first, end, replaced }
-      offset = await this.#visitPage(view, offset, snapshotEnd, visit).catch((error: unknown) => {
+      if (this.#source.clock.now() - this.#scans.get(name)!.askedMs > UNWANTED_MS)
+        throw new MeshError('Overloaded', 'no reader has waited for this snapshot')
+      offset = await visitKeys(this.#source, view, offset, snapshotEnd, visit).catch((error: unknown) => {
         if (!(error instanceof MeshError) || error.code !== 'OffsetGone') throw error
         throw new MeshError('Overloaded', 'the stream was trimmed during the read')
       })
     }
-  }
-
-  /** Visits the next committed messages, and returns the offset after them. The reader itself reports lost ones. */
-  async #visitPage(
-    view: CleaningView,
-    from: number,
-    end: number,
-    visit: (message: KeyedMessage) => void,
-  ): Promise<number> {
-    const target = { stream: view.stream.name, streamId: view.stream.id, partition: view.number }
-    const page = await this.#reader.read({
-      ...target,
-      offset: from,
-      end,
-      bytesMax: PAGE_BYTES_MAX,
-      withAborted: false,
-      codecs: CODECS,
-    })
-    if (page.lost !== undefined) return page.lost[1] + page.lost[2]
-    await nextTurn(this.#clock)
-    const slice = new TimeSlice(this.#clock)
-    let [row, offset] = [0, from]
-    for (const [, first, count] of page.ranges) {
-      for (offset = first; offset < first + count; ) {
-        const stored = page.messages[row++]!
-        if (stored.records === undefined) visit(keyOfMessage(view, offset, stored, stored.message))
-        else keysOfBatch(offset, stored.message).forEach(visit)
-        offset += stored.records ?? 1
-        if (stored.records === undefined || !slice.isOver) continue
-        await nextTurn(this.#clock)
-        slice.begin()
-      }
-    }
-    if (page.buffer !== undefined) releaseBuffer(page.buffer)
-    return offset
   }
 }

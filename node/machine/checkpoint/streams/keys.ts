@@ -134,6 +134,7 @@ export const streamKeySections = {
       stream: streamByName,
       revision: real,
       ...allOf(['partition', 'closedTo', 'cleanedTo', 'expiredTo', 'completeFrom', 'compactedFrom'], integer),
+      ...allOf(['rewrittenTo', 'unattributedTo'], integer),
     },
     rows: ({ state }) => inPartitions(state, ({ cleaning }, at) => cleaning && [{ ...cleaning, ...at }]),
     restore({ stream, partition: number, ...fields }) {
@@ -151,6 +152,18 @@ export const streamKeySections = {
       inPartitions(state, ({ cleaning }, at) => cleaning?.horizons.map((each) => ({ ...each, ...at }))),
     restore({ end, sinceMs, ...at }) {
       present(partitionAt(at).cleaning, 'compacted partition').horizons.push({ end, sinceMs })
+    },
+  }),
+  partitionWriters: table({
+    columns: { stream: streamByName, partition: integer, session: integer, payer: text, end: integer },
+    rows: ({ state }) =>
+      inPartitions(
+        state,
+        ({ cleaning }, at) =>
+          cleaning && Array.from(cleaning.writers, ([session, each]) => ({ ...each, ...at, session })),
+      ),
+    restore({ session, payer, end, ...at }) {
+      present(partitionAt(at).cleaning, 'compacted partition').writers.set(session, { payer, end })
     },
   }),
 } satisfies Sections

@@ -124,18 +124,20 @@ export const streamSections = {
       ...allOf(['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs', 'timestampMs'], real),
       expansionBytes: since(6, integer, 0),
       messages: since(6, real, Number.POSITIVE_INFINITY),
+      growthBytes: since(6, integer, 0),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          return { expansionBytes: 0, messages: Number.POSITIVE_INFINITY, ...segment, ...at }
+          return { expansionBytes: 0, growthBytes: 0, messages: Number.POSITIVE_INFINITY, ...segment, ...at }
         }),
       ),
-    restore({ stream, partition: number, expansionBytes, messages, ...columns }, { references }) {
+    restore({ stream, partition: number, expansionBytes, growthBytes, messages, ...columns }, { references }) {
       const segment = {
         ...columns,
         ...(expansionBytes > 0 && { expansionBytes }),
+        ...(growthBytes > 0 && { growthBytes }),
         ...(Number.isFinite(messages) && { messages }),
       }
       const partition = partitionAt({ stream, partition: number })

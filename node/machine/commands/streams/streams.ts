@@ -16,7 +16,7 @@ import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deleteQueue, isWanted } from '../../lifecycle/queues.ts'
-import { limitsOf } from '../../queries/streams/streams.ts'
+import { identityOf, limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -171,11 +171,13 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   }
   if (stream.kind === 'store') return fixedRetention(name)
   if (fields.validateOnly === true) return undefined
+  // Tools apply the same configs again and again, which must not end the cleaner's pass.
+  if (config !== stream.config || isCompacted !== (stream.kind === 'compacted'))
+    for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
   if (isCompacted !== (stream.kind === 'compacted')) {
     setCompacted(context.state, stream, isCompacted)
     context.state.timers.stop(stream.ageCheck)
   }
-  for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
   const rejection = changeRetention(context.state, stream, fields.retention, isCompacted ? [] : caller.names)
   if (rejection === undefined) stream.config = config
   return rejection
@@ -266,7 +268,9 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
     stream.partitions.some(({ compacted }) => compacted?.oldestPending !== undefined)
   if (
     ifEmpty === true &&
-    (hasPending || stream.delayed > 0 || stream.partitions.some((each) => hasRecords(state, each)))
+    (hasPending ||
+      stream.delayed > 0 ||
+      (!isStillEmpty(stream, fields.emptyAt) && stream.partitions.some((each) => hasRecords(state, each))))
   ) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
@@ -378,4 +382,11 @@ function hasRecords({ rules }: State, partition: Partition): boolean {
   if (compacted !== undefined) return compacted.values > 0
   if (rules.countsConfirmedMessages) return stable < next || partition.readableLength > 0
   return next - first > (deleted?.count ?? 0)
+}
+
+/** Whether a compacted stream, whose keys the state does not know, is unchanged since a node has found no value in it. */
+function isStillEmpty(stream: Stream, emptyAt: Value): boolean {
+  const { partitions } = stream
+  if (!partitions[0]!.cleaning?.isActive || !Array.isArray(emptyAt)) return false
+  return emptyAt[0] === identityOf(stream) && emptyAt[1] === partitions.reduce((sum, { next }) => sum + next, 0)
 }

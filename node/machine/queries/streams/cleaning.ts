@@ -2,16 +2,17 @@
 import { limits } from '../../../../wire/limits.ts'
 import { decodedBytesOf, type StreamSegment } from '../../base/segment.ts'
 import { fits } from '../../delivery/sealing.ts'
-import { CHARGE_ENDS_MAX } from '../../entry/cleaner-command.ts'
 import { roomInQuota } from '../../state/quotas.ts'
 import type { State, Stream } from '../../state/state.ts'
+import type { PayerSpans } from '../../stream/charges.ts'
 import type { CleaningState } from '../../stream/cleaning.ts'
 import type { Partition } from '../../stream/partition.ts'
+import { identityOf } from './streams.ts'
 
 /** A user is close to the quota `diskBytes` when less than this share of its usage is left. */
 const QUOTA_ROOM_SHARE = 1 / 4
 
-type Readable = 'first' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated'
+type Readable = 'first' | 'bytes' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated'
 
 /** The view follows later changes of the partition, until a checkpoint replaces the state. */
 export class CleaningView {
@@ -29,6 +30,10 @@ export class CleaningView {
     return this.#stream
   }
 
+  get identity(): string {
+    return identityOf(this.#stream)
+  }
+
   get partition(): Readonly<Pick<Partition, Readable | 'segmentAt' | 'offsetAfter' | 'isAborted'>> {
     return this.#stream.partitions[this.number]!
   }
@@ -37,22 +42,26 @@ export class CleaningView {
     return this.#stream.partitions[this.number]!.cleaning!
   }
 
-  /** Whether a limit that cleaning may relieve is close: the quota of a payer, or the limit on aborted batches. */
-  get isUrgent(): boolean {
-    const state = this.#state
-    const { abortedSpans, charges } = this.#stream.partitions[this.number]!
-    if (abortedSpans > 0 && 2 * state.streamTotals.abortedSpans >= limits.abortedBatchesMax) return true
-    return [...(charges?.payers ?? [])].some(
-      ({ payer }) => roomInQuota(state, payer, 'diskBytes') < QUOTA_ROOM_SHARE * state.usage.diskBytes.of(payer),
-    )
+  /** Whether the cluster is close to its limit on aborted batches, and a pass over this partition would relieve it. */
+  get hasManyAborted(): boolean {
+    const { abortedSpans } = this.#stream.partitions[this.number]!
+    const all = this.#state.streamTotals
+    return 2 * all.abortedSpans >= limits.abortedBatchesMax && abortedSpans * all.partitions >= all.abortedSpans / 2
   }
 
-  /** Returns the offsets up to `end` at which spans of charges end, in ascending order, or an even sample of them. */
-  chargeEnds(end: number): number[] {
-    const payers = [...(this.#stream.partitions[this.number]!.charges?.payers ?? [])]
-    const all = payers.flatMap(({ ends }) => ends.filter((each) => each <= end)).sort((a, b) => a - b)
-    const step = Math.ceil(all.length / CHARGE_ENDS_MAX)
-    return all.filter((_, i) => (all.length - 1 - i) % step === 0)
+  /** The least room in the quota `diskBytes` among the payers who are close to that quota. Undefined if none is. */
+  get quotaRoom(): number | undefined {
+    let least: number | undefined
+    for (const { payer } of this.charges) {
+      const room = roomInQuota(this.#state, payer, 'diskBytes')
+      if (room < QUOTA_ROOM_SHARE * this.#state.usage.diskBytes.of(payer)) least = Math.min(least ?? room, room)
+    }
+    return least
+  }
+
+  /** What the partition's messages count toward the quota `diskBytes`. */
+  get charges(): Iterable<Readonly<PayerSpans>> {
+    return this.#stream.partitions[this.number]!.charges?.payers ?? []
   }
 
   /** Whether segments may be merged into this one. */

@@ -1,11 +1,13 @@
 /** Keeps the counters of usage.ts current while streams and stores change. */
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { Subtotal } from '../../base/tally.ts'
+import { messagePosition } from '../../entry/entry.ts'
 import { chargeOfRange, PartitionCharges } from '../../stream/charges.ts'
 import type { CompactedMessages } from '../../stream/compacted.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { ValueCharges } from '../../stream/value-charges.ts'
+import type { ApplyContext } from '../apply-context.ts'
 import type { State, Stream } from '../state.ts'
 import { paysForDisk } from './payers.ts'
 
@@ -82,10 +84,14 @@ function setCount(
   if (name === 'keys' || name === 'storeBytes') usage.cluster[name] += change
 }
 
-/** Counts the range that was just appended to an uncompacted partition, if its payer has the quota `diskBytes`. */
-export function countAppended(state: State, partition: Partition, range: LoggedRange): void {
-  if (paysForDisk(state, range.payer))
-    chargesOf(state, partition).add(range.payer, partition.next, chargeOfRange(range))
+/** Counts the range that was just appended to a partition's tail, if its payer has the quota `diskBytes`. */
+export function countAppended({ state, index, frame }: ApplyContext, partition: Partition, range: LoggedRange): void {
+  if (!paysForDisk(state, range.payer)) return
+  chargesOf(state, partition).add(range.payer, partition.next, chargeOfRange(range))
+  if (!partition.cleaning?.isActive) return
+  // The session of a delayed message, or of a copy that a Kafka transaction has held back, is no longer known.
+  const isOfFrame = range.index === index && range.position >= messagePosition(frame, 0)
+  partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.payer, partition.next)
 }
 
 export function chargesOf({ usage }: State, partition: Partition): PartitionCharges {

@@ -50,6 +50,8 @@ export class Usage {
    * is not part of the state.
    */
   payer: string | undefined
+  /** The session of the publish frame that is being applied. */
+  session: number | undefined
   /** A cache, by payer and bytes, so that the messages of a long backlog share their metadata. */
   readonly #charges = new Map<string, Map<number, Charge>>()
   #cached = 0

@@ -70,8 +70,6 @@ export function withProducers({ chunks }: Restart): Restart {
       end: 1,
       expiredTo: 0,
       tombstonesEnd: 1,
-      chargeEnds: [],
-      charges: [],
       ...target,
     }),
   ]

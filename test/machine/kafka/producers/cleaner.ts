@@ -12,7 +12,7 @@ export function drawCleanerFrames(random: Chooser, machine: Machine): TestFrame[
   const { partition, cleaning, stream } = view
   const sources = partition.segments.slice(random.below(2)).slice(0, 1 + random.below(3))
   const end = Math.min(cleaning.closedTo, partition.stable)
-  const chargeEnds = view.chargeEnds(end)
+  const [{ payer, ends } = { payer: '', ends: [] }] = view.charges
   const step = random.pick<CleanerStep>([
     { type: 'closeSegment', end: partition.stable },
     {
@@ -33,9 +33,8 @@ export function drawCleanerFrames(random: Chooser, machine: Machine): TestFrame[
       end,
       expiredTo: random.oneOf(0, cleaning.cleanedTo),
       tombstonesEnd: random.oneOf(0, end, end),
-      chargeEnds,
-      charges: chargeEnds,
     },
+    { type: 'lowerCharges', payer, ends: [...ends], sizes: ends.map((each) => 40 * (each % 3)) },
     { type: 'migrateRows', first: partition.first, rows: [] },
   ])
   const target = { stream: stream.name, streamId: stream.id, partition: view.number }

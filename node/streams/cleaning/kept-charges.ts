@@ -1,0 +1,72 @@
+/**
+ * Sums what the messages that a pass keeps count toward the quota `diskBytes`, for each span of each payer
+ * (node/machine/stream/charges.ts). A message whose payer is not known counts in all spans around it.
+ */
+import { CHARGE_ENDS_MAX, type CleanerStep, type CleaningView } from '../../machine/index.ts'
+
+interface Account {
+  /** The payer's bytes in its current span, and the unattributed bytes before that span. */
+  bytes: number
+  unattributedBefore: number
+  /** The spans that have become smaller. */
+  readonly ends: number[]
+  readonly sizes: number[]
+}
+
+export class KeptCharges {
+  readonly #accounts = new Map<string, Account>()
+  readonly #bySession = new Map<number, Account | undefined>()
+  /** The spans whose end the pass has not reached, the next one last. */
+  readonly #spans: { first: number; end: number; size: number; account: Account }[] = []
+  readonly #unattributedTo: number
+  #unattributed = 0
+  #unreadTo = 0
+
+  constructor({ charges, cleaning }: CleaningView) {
+    for (const { payer, ends, sizes } of charges) {
+      const account = { bytes: 0, unattributedBefore: 0, ends: [], sizes: [] }
+      this.#accounts.set(payer, account)
+      for (const [i, end] of ends.entries())
+        this.#spans.push({ first: ends[i - 1] ?? 0, end, size: sizes[i]!, account })
+    }
+    this.#spans.sort((a, b) => b.end - a.end)
+    for (const [session, { payer }] of cleaning.writers) this.#bySession.set(session, this.#accounts.get(payer))
+    this.#unattributedTo = Math.max(cleaning.unattributedTo, cleaning.compactedFrom)
+  }
+
+  /** Counts a kept message. Call it in the order of the offsets. */
+  add(offset: number, session: number, bytes: number): void {
+    this.#closeSpans(offset)
+    const account = this.#bySession.get(session)
+    if (account !== undefined) account.bytes += bytes
+    else if (offset < this.#unattributedTo) this.#unattributed += bytes
+  }
+
+  /** Leaves the spans unchanged that have messages in this segment, which the pass could not read to its end. */
+  skip({ first, next }: { readonly first: number; readonly next: number }): void {
+    this.#unreadTo = next
+    for (const { ends, sizes } of this.#accounts.values()) {
+      while ((ends.at(-1) ?? 0) > first) ends.pop()
+      sizes.length = ends.length
+    }
+  }
+
+  /** Yields the commands for a pass that has ended at the offset `end`. */
+  *steps(end: number): Generator<CleanerStep> {
+    this.#closeSpans(end)
+    for (const [payer, { ends, sizes }] of this.#accounts)
+      if (ends.length > 0) yield { type: 'lowerCharges', payer, ends, sizes }
+  }
+
+  #closeSpans(offset: number): void {
+    while (this.#spans.length > 0 && this.#spans.at(-1)!.end <= offset) {
+      const { first, end, size, account } = this.#spans.pop()!
+      const kept = account.bytes + this.#unattributed - account.unattributedBefore
+      account.bytes = 0
+      account.unattributedBefore = this.#unattributed
+      if (kept >= size || first < this.#unreadTo || account.ends.length === CHARGE_ENDS_MAX) continue
+      account.ends.push(end)
+      account.sizes.push(kept)
+    }
+  }
+}
