@@ -1,5 +1,7 @@
 /** The copies on which a node tries imports of definitions. */
+
 import { expect, it } from 'vitest'
+import type { User } from '../../node/auth/access.ts'
 import { DryRuns } from '../../node/gateway/queries/dry-runs.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -12,8 +14,8 @@ function scene(rowsMax?: number) {
   const world = new World()
   world.machine.raise(MACHINE_VERSION)
   const runs = new DryRuns(new ManualClock(), rowsMax)
-  const begin = async () => {
-    const session = sessionOn(new FakeSocket(), {}, { session: world.open().session })
+  const begin = async (user?: User) => {
+    const session = sessionOn(new FakeSocket(), {}, { session: world.open().session, ...(user && { user }) })
     await runs.answer(session, world.machine, { id: 1, what: 'dryRun' })
     return (offset: number, command: ControlCommand) =>
       runs.answer(session, world.machine, { id: 1, what: 'dryRun', offset, commands: [encode(command)] })
@@ -26,7 +28,7 @@ const bind = { type: 'bind', queue: 'q', pattern: 'a' } as const
 
 it('Dry runs side by side see their own commands, and change nothing', async () => {
   const { world, begin } = scene()
-  const all = await Promise.all(Array.from({ length: 20 }, begin))
+  const all = await Promise.all(Array.from({ length: 20 }, () => begin()))
   const hash = world.machine.stateHash()
   const [first, second, third] = all
   await first!(0, declare)
@@ -42,4 +44,12 @@ it('The oldest dry run is evicted when the copies have too many rows, and one th
   await expect(first(0, declare)).rejects.toMatchObject({ code: 'Overloaded' })
   await expect(second(1, declare)).rejects.toMatchObject({ code: 'Overloaded' })
   expect(await third(0, declare)).toEqual({ user: '' })
+})
+
+it("Other users' dry runs do not evict that of an admin", async () => {
+  const { begin } = scene(250)
+  const user: User = { kind: 'user', name: 'ann', proof: '' }
+  const [ofAdmin, second] = [await begin(), await begin(user), await begin(user)]
+  await expect(second(0, declare)).rejects.toMatchObject({ code: 'Overloaded' })
+  expect(await ofAdmin(0, declare)).toEqual({ user: '' })
 })

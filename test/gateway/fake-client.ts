@@ -80,7 +80,10 @@ export function sessionOn(
     bufferBytesMax = 1_000_000,
     machineVersion = () => MACHINE_VERSION,
     router,
-  }: Partial<Attachment> & Partial<Pick<SessionOptions, 'bufferBytesMax' | 'machineVersion' | 'router'>> = {},
+    user = new Access([]).authenticateSync({})!,
+  }: Partial<Attachment> &
+    Partial<Pick<ClientSession, 'user'>> &
+    Partial<Pick<SessionOptions, 'bufferBytesMax' | 'machineVersion' | 'router'>> = {},
 ): ClientSession {
   const source = {
     entry: () => undefined,
@@ -91,7 +94,7 @@ export function sessionOn(
   const fail = (error: unknown) => {
     throw error
   }
-  return new ClientSession({ session, node, bootId: 1, epoch: 1 }, new Access([]).authenticateSync({})!, 0, socket, {
+  return new ClientSession({ session, node, bootId: 1, epoch: 1 }, user, 0, socket, {
     access: new Access([]),
     clock: systemClock,
     group: 0,
