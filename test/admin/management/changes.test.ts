@@ -275,6 +275,13 @@ describe('what a tool has set', () => {
     }
   })
 
+  it('comes with the expressions in effect, if those differ', async () => {
+    await api('PUT', 'users/narrow', { tags: '', permissions: { '/': { ...ALL, configure: '^log-|[0-9]$' } } })
+    const [{ effective }] = await get('users/narrow/permissions')
+    expect(['log-a', 'a7'].filter((name) => new RegExp(effective.configure).test(name))).toEqual(['log-a'])
+    expect(await get('permissions/%2F/root')).toEqual({ user: 'root', vhost: '/', ...ALL })
+  })
+
   it('may allow nothing, and stays if a new expression is invalid', async () => {
     const [path, nothing] = ['permissions/unrelated/app', { configure: '^$', write: '', read: '^$' }]
     await api('PUT', 'vhosts/unrelated')
@@ -323,6 +330,23 @@ describe('what a tool has set', () => {
     expect(['jobs', 'lost.jobs', 'meshmq.dead-letters'].filter((name) => isAllowed(user, 'read', name))).toEqual([
       'jobs',
     ])
+  })
+
+  it("deletes a virtual host's dead letters, which users of '/' could otherwise read afterwards", async () => {
+    const operator = await mesh.client('n1', { user: 'root', password: 'root secret' })
+    for (const vhost of ['left', 'leftover']) {
+      await api('PUT', `vhosts/${vhost}`)
+      await operator.queue(`${vhost}.jobs`).declare({ ttlMs: 0 })
+      await operator.queue(`${vhost}.jobs`).send('secret')
+    }
+    const origins = async () =>
+      (await operator.queue('meshmq.dead-letters').deadLetterCounts()).map(({ queue }) => queue)
+    expect(await origins()).toEqual(['left.jobs', 'leftover.jobs'])
+    // The administrator needs no permission in the virtual host, and keeps none.
+    await api('DELETE', 'permissions/left/root')
+    expect(await status('DELETE', 'vhosts/left')).toBe(204)
+    expect(await origins()).toEqual(['leftover.jobs'])
+    expect(JSON.stringify(await operator.admin.users())).not.toContain('"left.')
   })
 
   it('can be uploaded as a form by an administrator without permissions, who gains none from a failure', async () => {

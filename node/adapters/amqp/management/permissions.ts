@@ -35,22 +35,23 @@ const EVERYTHING: Expressions = { configure: '.*', write: '.*', read: '.*' }
 const NOTHING: Expressions = { configure: '', write: '', read: '' }
 
 type User = Pick<UserInfo, 'user' | 'metadata'> & Partial<Patterns>
+type Row = Expressions & { readonly user: string; readonly vhost: string }
 type Change = Patterns & { readonly metadata?: UserMetadataChanges }
 
 export async function listPermissions(call: Call): Promise<Reply> {
-  return list(permissionRows(await call.client.admin.users(), allHosts(call)))
+  return list(shownRows(await call.client.admin.users(), allHosts(call)))
 }
 
 export async function listPermissionsIn(call: Call, vhost: string): Promise<Reply> {
-  return list(permissionRows(await call.client.admin.users(), [hostNamed(call, vhost)]))
+  return list(shownRows(await call.client.admin.users(), [hostNamed(call, vhost)]))
 }
 
 export async function listPermissionsOf(call: Call, name: string): Promise<Reply> {
-  return list(permissionRows([await userNamed(call, name)], allHosts(call)))
+  return list(shownRows([await userNamed(call, name)], allHosts(call)))
 }
 
 export async function showPermissions(call: Call, vhost: string, name: string): Promise<Reply> {
-  const [row] = permissionRows([await userNamed(call, name)], [hostNamed(call, vhost)])
+  const [row] = shownRows([await userNamed(call, name)], [hostNamed(call, vhost)])
   return one(row)
 }
 
@@ -136,11 +137,23 @@ export async function forgetVirtualHost(call: Call, host: Namespace): Promise<vo
 }
 
 /** Describes the permissions of these users in these virtual hosts, as RabbitMQ does. */
-export function* permissionRows(users: readonly User[], hosts: readonly Namespace[]): Iterable<object> {
+export function* permissionRows(users: readonly User[], hosts: readonly Namespace[]): Iterable<Row> {
   for (const { user, rights = {}, denied = {}, metadata = {} } of users) {
     for (const host of hosts) {
       const expressions = expressionsIn({ rights, denied, metadata }, host)
       if (expressions !== undefined) yield { user, vhost: host.name, ...expressions }
+    }
+  }
+}
+
+/** Like `permissionRows`. Expressions may allow less than they say, so a row also has those in effect if they differ. */
+function* shownRows(users: readonly UserInfo[], hosts: readonly Namespace[]): Iterable<object> {
+  for (const user of users) {
+    for (const host of hosts) {
+      const [row] = permissionRows([user], [host])
+      if (row === undefined) continue
+      const effective = derivedExpressions(user, host) ?? NOTHING
+      yield finePermissions.every((each) => row[each] === effective[each]) ? row : { ...row, effective }
     }
   }
 }

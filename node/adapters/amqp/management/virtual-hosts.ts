@@ -1,11 +1,14 @@
 /** The routes that add and delete virtual hosts. Those that list them are in node/admin/management/. */
+import { randomUUID } from 'node:crypto'
 import { MeshError } from '../../../../wire/errors.ts'
 import { virtualHostMetadataProblem } from '../../../../wire/model/management/metadata.ts'
-import { Namespace, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
+import { allOf, Namespace, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
 import { metadataOf, metadataSchema } from '../definitions/file.ts'
+import { DEAD_LETTERS } from '../definitions/host.ts'
 import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
 import { importFile } from './definitions.ts'
-import { forgetVirtualHost } from './permissions.ts'
+import { withAdditions, withoutHost } from './permission-mapping.ts'
+import { change, forgetVirtualHost } from './permissions.ts'
 
 export async function putVirtualHost(call: Call, name: string): Promise<Reply> {
   const { client, raw, services } = call
@@ -29,6 +32,26 @@ export async function deleteVirtualHost(call: Call, name: string): Promise<Reply
   const host = hostNamed(call, name)
   // Without `admin`, the contents must not be deleted before the removal of the virtual host is refused.
   await client.admin.removeVirtualHost(name, { force: services.may(raw.session, 'admin') })
+  await deleteDeadLetters(call, host.prefix!)
   await forgetVirtualHost(call, host)
   return NO_CONTENT
+}
+
+/**
+ * Deletes what a removed virtual host has left in the default dead-letter queue. Access to a dead letter follows the name
+ * of its origin, which now belongs to `/`. So this must succeed before the users' denials of that name are removed.
+ */
+async function deleteDeadLetters(call: Call, prefix: string): Promise<void> {
+  const deadLetters = call.client.queue(DEAD_LETTERS)
+  const counts = await deadLetters.deadLetterCounts()
+  const origins = new Set(counts.map(({ queue }) => queue).filter((queue) => queue.startsWith(`${prefix}.`)))
+  if (origins.size === 0) return
+  // The caller is an admin, but may lack this permission. `forgetVirtualHost` removes it again.
+  const reading = { rights: { read: [allOf(prefix)] } }
+  if (call.user !== '') await change(call, call.user, (user) => withAdditions(withoutHost(user, prefix), {}, reading))
+  // Only a redrive selects messages by their origin. Its target drops them, and needs no permission with this name.
+  const target = call.client.queue(`sub.${randomUUID()}`)
+  await target.declare({ exclusive: true, ttlMs: 0, deadLetter: { drop: true } })
+  for (const origin of origins) await deadLetters.redrive({ origin, to: target.name })
+  await target.delete()
 }
