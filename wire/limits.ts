@@ -80,6 +80,8 @@ export const limits = {
    */
   outcomesMax: 500_000,
   sessionsMax: 100_000,
+  /** A user with the quota `connections` may have this many sessions beyond it, which wait for their clients to reconnect. */
+  sessionsBeyondQuotaMax: 1_000,
   queuesMax: 100_000,
   /** Queues that are exclusive to one session. Before machine version 5 the limit is lower. */
   exclusiveQueuesPerSessionMax: 20_000,

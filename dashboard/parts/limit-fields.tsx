@@ -26,6 +26,9 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   redisGaps: 'Gaps of deleted Redis entries',
   transactionBatches: 'Batches of open and aborted transactions',
   groupMembers: 'Members of Kafka groups',
+  scheduleBytes: 'Bytes of schedules',
+  attributeBytes: 'Bytes of SQS and SNS attributes',
+  redrives: 'Running moves and redrives',
   committedOffsets: 'Committed offsets',
   producers: 'Kafka producers',
 }

@@ -52,6 +52,12 @@ export const quotaNouns = {
   producers: 'Kafka producers and their partitions',
   /** The user's members of Kafka consumer groups, with either group protocol. */
   groupMembers: 'members of Kafka consumer groups',
+  /** The size of the messages of the schedules that the user owns. */
+  scheduleBytes: 'bytes of schedules',
+  /** The tags and policies of the SQS queues and SNS topics that the user has created, beyond 1,000 bytes for each. */
+  attributeBytes: 'bytes of SQS and SNS attributes',
+  /** Running moves and redrives out of the queues that the user has created, and redrives of the user's own dead letters. */
+  redrives: 'running moves and redrives',
 } as const
 
 /** The name of a quota. */

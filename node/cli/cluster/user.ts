@@ -57,6 +57,9 @@ const quotaFlags = {
   committedOffsets: ['--max-committed-offsets', 'maxCommittedOffsets'],
   producers: ['--max-producers', 'maxProducers'],
   groupMembers: ['--max-group-members', 'maxGroupMembers'],
+  scheduleBytes: ['--max-schedule-bytes', 'maxScheduleBytes'],
+  attributeBytes: ['--max-attribute-bytes', 'maxAttributeBytes'],
+  redrives: ['--max-redrives', 'maxRedrives'],
 } as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {

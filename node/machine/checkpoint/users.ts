@@ -105,7 +105,10 @@ export function finishUsers({ state, users: restored }: Restoration): void {
   const { users, queues, sessions } = state
   for (const { user, rights, denied } of restored) users.setPermissions(user, rights, denied)
   for (const { creator } of queues.values()) users.queues.add(creator, 1)
-  for (const { user, attached } of sessions.values()) if (attached !== undefined) users.connections.add(user, 1)
+  for (const { user, attached } of sessions.values()) {
+    users.sessions.add(user, 1)
+    if (attached !== undefined) users.connections.add(user, 1)
+  }
 }
 
 function recordOf<Name extends string, T>(names: readonly Name[], valueFor: (name: Name) => T): Record<Name, T> {

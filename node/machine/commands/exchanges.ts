@@ -57,7 +57,7 @@ export function declareExchange({ state }: ApplyContext, session: Session, field
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
   const protocol = settings.protocol as ProtocolSettings | undefined
-  const excess = quotaRejection(state, creator, 'exchanges') ?? protocolExcess(state, undefined, protocol)
+  const excess = quotaRejection(state, creator, 'exchanges') ?? protocolExcess(state, creator, undefined, protocol)
   if (excess !== undefined) return excess
   state.exchanges.add(declared)
   state.exchanges.setProtocol(declared, protocol, countedBytesOf(protocol))
@@ -96,7 +96,7 @@ export function configureExchange({ state }: ApplyContext, _session: Session, fi
   countProtocolWork(state, exchange.protocol)
   const protocol = (fields.protocol ?? undefined) as ProtocolSettings | undefined
   const conflict = ifProtocol === undefined ? undefined : protocolConflict(exchange.protocol, ifProtocol)
-  const rejection = conflict ?? protocolExcess(state, exchange.protocol, protocol)
+  const rejection = conflict ?? protocolExcess(state, exchange.creator, exchange.protocol, protocol)
   if (rejection === undefined) state.exchanges.setProtocol(exchange, protocol, countedBytesOf(protocol))
   return rejection
 }

@@ -44,7 +44,8 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const previous = state.policies.get(policy)
   // Deployment tools set their policies at each run. An unchanged policy does not restart the expiry of its queues.
   if (JSON.stringify(previous?.stored) === JSON.stringify(added.stored)) return undefined
-  const excess = excessOf(state, added, previous)
+  const isOperator = policy.operator || deny(state, session, 'manage') === undefined
+  const excess = excessOf(state, added, previous) ?? (isOperator ? undefined : excessOfShare(state, added, previous))
   if (excess !== undefined) return limitExceeded(excess)
   state.policies.set(added)
   updateVirtualHost(context, host.name)
@@ -156,4 +157,23 @@ function excessOf(
   if (others.reduce((sum, { regex }) => sum + regex.size, added.regex.size) <= virtualHostPatternsSizeMax)
     return undefined
   return `the patterns of the virtual host's policies would have more than ${virtualHostPatternsSizeMax} parts`
+}
+
+/**
+ * Returns an error message if a virtual host would get more than half of what the others have left of the limits. So the
+ * policymaker of one virtual host cannot use them up for all.
+ */
+function excessOfShare(
+  { policies }: State,
+  added: CompiledPolicy,
+  previous: CompiledPolicy | undefined,
+): string | undefined {
+  const own = policies.of(added.stored.virtualHost)
+  const ownSize = own.reduce((sum, { size }) => sum + size, 0)
+  const exceeds = (more: number, used: number, free: number): boolean => more > 0 && used + more > free - more
+  const isExcess =
+    exceeds(Number(previous === undefined), own.length, limits.policiesMax - policies.count) ||
+    exceeds(added.size - (previous?.size ?? 0), ownSize, limits.policiesSizeMax - policies.size)
+  if (!isExcess) return undefined
+  return "the virtual host would have more than half of the room for policies that the others have left, which needs the permission 'manage'"
 }

@@ -126,7 +126,7 @@ export function configureQueue(
     previous !== undefined && !isKept && ifProtocol === undefined && isSecondProtocol(previous, caller.protocol)
   const present = merges ? chosenSettings(previous) : (previous?.settings ?? {})
   const changed = changedSettings(isKept ? {} : present, changes)
-  const rejection = isKept ? undefined : changeRejection(state, previous, changed)
+  const rejection = isKept ? undefined : changeRejection(state, previous?.creator ?? session.user, previous, changed)
   if (rejection !== undefined) return rejection
   if (exclusive) takeOver(state, name, session, durable)
   const existing = state.queues.get(name)

@@ -10,7 +10,7 @@ import { keepList } from '../lifecycle/queue-expiry.ts'
 import { readyIn } from '../queries/groups.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { quotaRejection } from '../state/quotas.ts'
+import { ownerOfRedrive, quotaRejection } from '../state/quotas.ts'
 import { type Queue, Redrive, type Session, settingOf } from '../state/state.ts'
 import { redriveUser } from './permissions.ts'
 import {
@@ -67,7 +67,9 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
   const excess = movesUnread
     ? (quotaRejection(state, queue.creator, 'diskBytes') ?? quotaRejection(state, queue.creator, 'queuedMessages'))
     : undefined
-  if (excess !== undefined) return excess
+  const user = isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name })
+  const rejection = excess ?? quotaRejection(state, ownerOfRedrive({ user, queue }), 'redrives')
+  if (rejection !== undefined) return rejection
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
   if (movesUnread) state.walked += queue.group!.stream.partitions.length
@@ -81,7 +83,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     movesUnread,
     to,
     origin: (origin as string | undefined) ?? '',
-    user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),
+    user,
     reason,
     perSecond: perSecond ?? 0,
     max: Math.min(most, (max as number | undefined) ?? most),

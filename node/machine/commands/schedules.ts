@@ -34,11 +34,13 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   // The schedule keeps its owner as long as that owner may publish, unless the command names another owner.
   if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
+  const growth = owner === session.user ? bytesOf({ definition }) - (isAdded ? 0 : bytesOf(known)) : 0
   const rejection =
     denySchedule(state, session, known) ??
     queueRejection(state, definition) ??
     excessOf(state, definition, known) ??
-    (isAdded ? quotaRejection(state, owner, 'schedules') : undefined)
+    (isAdded ? quotaRejection(state, owner, 'schedules') : undefined) ??
+    (growth > 0 ? quotaRejection(state, owner, 'scheduleBytes', growth) : undefined)
   if (rejection !== undefined) return rejection
   keepList(state, state.queues.get(definition.queue ?? ''))
   const revision = context.generateId()

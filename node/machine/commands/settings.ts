@@ -75,11 +75,12 @@ export function settingsRejection(
 /** Says why the queue, which may not exist yet, cannot have these settings now. Leaves the queue unchanged. */
 export function changeRejection(
   state: State,
+  creator: string,
   queue: Queue | undefined,
   settings: StoredQueueSettings,
 ): Rejection | undefined {
   const rejection =
-    settingsRejection(state, settings) ?? protocolExcess(state, queue?.settings.protocol, settings.protocol)
+    settingsRejection(state, settings) ?? protocolExcess(state, creator, queue?.settings.protocol, settings.protocol)
   // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
   if (rejection !== undefined || queue === undefined) return rejection
   const previous = queue.settings

@@ -54,7 +54,9 @@ export function changeSettings(state: State, queue: Queue, settings: StoredQueue
  */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
   const { deadLetter, maxBytes, protocol } = queue.settingsWithPolicies
-  state.protocolBytes += change * countedBytesOf(protocol)
+  const bytes = change * countedBytesOf(protocol)
+  state.protocolBytes += bytes
+  state.users.protocolBytes.add(queue.creator, bytes)
   if (maxBytes !== undefined) state.byteLimits += change
   if (typeof deadLetter !== 'string') return
   const target = state.queues.get(deadLetter) ?? state.streams.get(deadLetter)

@@ -16,7 +16,7 @@ import { clearListenerCache, stopListening } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import type { Effect } from '../state/effect.ts'
-import { quotaRejection } from '../state/quotas.ts'
+import { quotaRejection, sessionRejection } from '../state/quotas.ts'
 import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
 import { unblockPop } from './blocked-pops.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
@@ -59,13 +59,14 @@ export function openSession(
   if (state.sessions.size >= limits.sessionsMax) {
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
-  const excess = quotaRejection(state, requester.user, 'connections')
+  const excess = sessionRejection(state, requester.user)
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(context.generateId(), name, leaseMs, detachGraceMs, requester.connection, requester.user)
   session.isLocal = options.isLocal
   session.protocol = options.protocol
   state.sessions.set(session.id, session)
+  state.users.sessions.add(session.user, 1)
   rememberOpening(boot, requester.nonce, session.id)
   attachTo(context, session, boot)
   notifyAttached(context, session, requester)
@@ -214,6 +215,7 @@ export function closeSession(context: ApplyContext, session: Session, reason: De
   state.timers.stop(session.lease)
   state.timers.stop(session.grace)
   state.sessions.delete(session.id)
+  state.users.sessions.add(session.user, -1)
   state.outcomes -= session.outcomes.size
   session.outcomes.clear()
   const isCrash = reason === 'expired'

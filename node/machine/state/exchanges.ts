@@ -224,6 +224,7 @@ export class Exchanges<Q extends Named> {
   readonly bindingsByOwner = new Tally()
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
+  readonly protocolBytesByCreator = new Tally()
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
   readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
@@ -316,6 +317,7 @@ export class Exchanges<Q extends Named> {
 
   setProtocol(exchange: Exchange<Q>, protocol: ProtocolSettings | undefined, countedBytes: number): void {
     this.protocolBytes += countedBytes - exchange.protocolBytes
+    this.protocolBytesByCreator.add(exchange.creator, countedBytes - exchange.protocolBytes)
     exchange.protocol = protocol
     exchange.protocolBytes = countedBytes
   }
@@ -397,6 +399,7 @@ export class Exchanges<Q extends Named> {
     this.byCreator.add(exchange.creator, change)
     this.hashedHeaders.add(exchange.hashHeader, change)
     this.protocolBytes += change * exchange.protocolBytes
+    this.protocolBytesByCreator.add(exchange.creator, change * exchange.protocolBytes)
   }
 
   /** Removes the binding. Returns true if its source is an auto-delete exchange that must be deleted now. */

@@ -2,11 +2,13 @@
  * Checks for the settings that adapters store with queues and exchanges, such as SQS's tags and policies, and that the
  * machine does not interpret: their cluster-wide size limit, and compare-and-set updates.
  */
+
 import { limits } from '../../../wire/limits.ts'
 import { type ProtocolSettings, protocolBytesOf } from '../../../wire/model/queue-settings.ts'
 import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
 import { settingText } from '../base/setting-text.ts'
 import type { Rejection } from './outcomes.ts'
+import { quotaRejection } from './quotas.ts'
 import type { State } from './state.ts'
 
 /** How many bytes the settings count toward `limits.protocolBytesMax`. */
@@ -24,16 +26,18 @@ export function countProtocolWork(state: State, settings: ProtocolSettings | und
 
 /**
  * Returns a rejection if replacing an adapter's `previous` settings with `settings` would take the total size of all
- * such settings in the cluster above `limits.protocolBytesMax`.
+ * such settings in the cluster above `limits.protocolBytesMax`, or exceed the quota of the object's creator.
  */
 export function protocolExcess(
   state: State,
+  creator: string,
   previous: ProtocolSettings | undefined,
   settings: ProtocolSettings | undefined,
 ): Rejection | undefined {
   const added = countedBytesOf(settings) - countedBytesOf(previous)
-  if (added <= 0 || state.protocolBytes + state.exchanges.protocolBytes + added <= limits.protocolBytesMax)
-    return undefined
+  if (added <= 0) return undefined
+  if (state.protocolBytes + state.exchanges.protocolBytes + added <= limits.protocolBytesMax)
+    return quotaRejection(state, creator, 'attributeBytes', added)
   const message = `the tags, policies and other settings of adapters would exceed ${limits.protocolBytesMax} bytes`
   return { code: 'LimitExceeded', message }
 }

@@ -2,9 +2,10 @@
  * Checks the quotas of users. A quota rejects new resources and removes none, so a user may exceed a quota that was set
  * later.
  */
+import { limits } from '../../../wire/limits.ts'
 import { exceededQuota, QUOTAS, type Quota, type QuotaInUse, type QuotaUsage } from '../../../wire/model/quotas.ts'
 import type { Rejection } from './outcomes.ts'
-import type { State, Stream } from './state.ts'
+import type { Redrive, State, Stream } from './state.ts'
 
 /** The quotas from which a stream reserves when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
@@ -37,6 +38,16 @@ const counters: { readonly [Q in Quota]: (state: State, user: string) => number 
   committedOffsets: ({ protocols }, user) => protocols.usage.committedOffsets(user),
   producers: ({ protocols }, user) => protocols.usage.producers(user),
   groupMembers: ({ protocols }, user) => protocols.usage.groupMembers(user),
+  scheduleBytes: ({ schedules }, user) => schedules.bytesByOwner.of(user),
+  attributeBytes: ({ users, exchanges }, user) =>
+    users.protocolBytes.of(user) + exchanges.protocolBytesByCreator.of(user),
+  redrives: ({ redrives }, user) =>
+    [...redrives.values()].filter((each) => !each.isDone && ownerOfRedrive(each) === user).length,
+}
+
+/** The user toward whose quota a move or redrive counts. */
+export function ownerOfRedrive({ user, queue }: Pick<Redrive, 'user' | 'queue'>): string {
+  return user || queue.creator
 }
 
 export function usageOf(state: State, user: string): QuotaUsage {
@@ -74,6 +85,22 @@ export function quotaRejection(
   const most = state.users.get(user)?.quotas[quota]
   if (most === undefined || counters[quota](state, user) + count <= most) return undefined
   return { code: 'LimitExceeded', message: exceededQuota(user, quota, most) }
+}
+
+/**
+ * Returns a rejection if the user may not open another session. Detached sessions do not count as connections, since a
+ * crashed client must be able to start again at once. But they count toward the cluster's limit, so they are bounded too.
+ */
+export function sessionRejection(state: State, user: string): ReturnType<typeof quotaRejection> {
+  const { users, rules } = state
+  const most = (users.get(user)?.quotas.connections ?? Number.POSITIVE_INFINITY) + limits.sessionsBeyondQuotaMax
+  const rejection = quotaRejection(state, user, 'connections')
+  if (rejection !== undefined || !rules.countsUsage || users.sessions.of(user) < most) return rejection
+  const cause = 'those of clients that have disconnected without closing count until they expire'
+  return {
+    code: 'LimitExceeded',
+    message: `the quota for connections allows the user '${user}' ${most} sessions, and ${cause}`,
+  }
 }
 
 /**

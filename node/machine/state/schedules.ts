@@ -62,6 +62,8 @@ export class Schedules {
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
   readonly #countsByOwner = new Tally()
+  /** The size of the messages of each owner's schedules. */
+  readonly bytesByOwner = new Tally()
   #bytes = 0
 
   get size(): number {
@@ -107,6 +109,7 @@ export class Schedules {
   #count(schedule: Schedule, change: 1 | -1): void {
     this.#bytes += change * bytesOf(schedule)
     this.#countsByOwner.add(schedule.owner, change)
+    this.bytesByOwner.add(schedule.owner, change * bytesOf(schedule))
   }
 }
 

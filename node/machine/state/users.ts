@@ -107,6 +107,10 @@ export class Users {
   readonly queues = new Tally()
   /** Number of attached sessions by the name of their user. */
   readonly connections = new Tally()
+  /** Number of attached and detached sessions by the name of their user. */
+  readonly sessions = new Tally()
+  /** What the adapters' settings of queues count toward `limits.protocolBytesMax`, by the creator of each queue. */
+  readonly protocolBytes = new Tally()
 
   get size(): number {
     return this.#byName.size

@@ -1,5 +1,5 @@
 /** RabbitMQ's policies. Unless a test needs a large state, a twin is restored from a checkpoint after each entry. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import type { Policy, PolicyDefinition } from '../../../wire/model/policies/policy.ts'
@@ -254,3 +254,20 @@ describe('the work for policies', () => {
     expect(Math.abs(count - most)).toBeLessThan(10)
   })
 })
+
+it.each([{ policiesMax: 8 }, { policiesSizeMax: 17_000 }])(
+  'A policymaker leaves room for other virtual hosts under %j',
+  (lowered) => {
+    const former = { ...limits }
+    onTestFinished(() => void Object.assign(limits, former))
+    Object.assign(limits, lowered)
+    const { put, client, world } = policed()
+    for (const virtualHost of ['a', 'b']) client.control({ type: 'addVirtualHost', virtualHost })
+    client.control({ type: 'setUser', user: 'maker', rights: { policymaker: true, configure: ['#'] } })
+    const maker = world.open({ user: 'maker' })
+    const definition = { 'ha-params': 'x'.repeat(1810) }
+    const fill = (virtualHost: string, pattern: string, by = maker) =>
+      [...'123456'].filter((name) => put(name, pattern, definition, { virtualHost }, by) === 'ok').length
+    expect([fill('a', 'x'), fill('b', 'x'), fill('a', 'y'), fill('a', 'y', client)]).toEqual([4, 2, 4, 6])
+  },
+)

@@ -1,9 +1,11 @@
 /** Recounts the usage of quotas from the messages and objects of the state, for invariants.ts. */
+
 import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
 import { Tally } from '../../../node/machine/base/tally.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { groupsOf } from '../../../node/machine/redis/state/redis.ts'
+import { countedBytesOf } from '../../../node/machine/state/protocol-settings.ts'
 import { usageOf } from '../../../node/machine/state/quotas.ts'
 import type { Consumer, State, Stream } from '../../../node/machine/state/state.ts'
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
@@ -62,6 +64,12 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   if (JSON.stringify(cluster) !== JSON.stringify(state.usage.cluster))
     yield `the stores, which have ${JSON.stringify(cluster)}`
   if (users.size === 0) return
+  for (const { owner, definition } of state.schedules)
+    add(owner, 'scheduleBytes', Buffer.byteLength(definition.message, 'base64'))
+  for (const { creator, settings } of state.queues.values())
+    add(creator, 'attributeBytes', countedBytesOf(settings.protocol))
+  for (const { creator, protocol } of state.exchanges) add(creator, 'attributeBytes', countedBytesOf(protocol))
+  for (const { user, queue, isDone } of state.redrives.values()) add(user || queue.creator, 'redrives', Number(!isDone))
   for (const { creator, bindings } of state.queues.values()) add(creator, 'bindings', bindings.size)
   for (const { creator, bindings } of state.exchanges) {
     add(creator, 'exchanges', 1)
@@ -85,6 +93,8 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     add(metadata?.charge?.payer, 'diskBytes', count * (metadata?.charge?.bytes ?? 0))
   }
   for (const user of users) {
+    const sessions = [...state.sessions.values()].filter((each) => each.user === user)
+    if (sessions.length !== state.users.sessions.of(user)) yield `the sessions of '${user}'`
     const usage = usageOf(state, user)
     for (const quota of RECOUNTED) {
       const count = counts.of(`${user} ${quota}`)

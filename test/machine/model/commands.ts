@@ -304,6 +304,11 @@ function redrive(
     return (origin ?? latest.queue) === latest.queue && (reason ?? latest.reason) === latest.reason
   })
   const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
+  const excess =
+    (movesUnread
+      ? (excessOf(model, queue.creator ?? '', 'diskBytes') ?? excessOf(model, queue.creator ?? '', 'queuedMessages'))
+      : undefined) ?? excessOf(model, user || (queue.creator ?? ''), 'redrives')
+  if (excess !== undefined) return excess
   const mayStop = model.machineVersion >= 5 && command.mayStop === true
   const inOrder = model.machineVersion >= 5 && command.inOrder === true
   const choice = { queue, user, isMove, mayStop, inOrder, movesUnread, max, to, origin, reason, perSecond, letters }

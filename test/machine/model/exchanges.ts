@@ -8,7 +8,7 @@ import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
 import { alternateWithPolicies } from './policies.ts'
-import { excessOf, ownerOfBinding, recordedUser } from './quotas.ts'
+import { excessOf, excessOfAttributes, ownerOfBinding, recordedUser } from './quotas.ts'
 import { has } from './rights.ts'
 import { areSettings } from './settings.ts'
 import {
@@ -70,7 +70,8 @@ export function applyExchangeCommand(
     }
     if (known !== undefined) return isSame(known, wanted) ? undefined : rejected('Precondition')
     if (isBuiltIn(model, name)) return rejected('Forbidden')
-    const excess = excessOf(model, session.user, 'exchanges')
+    const excess =
+      excessOf(model, session.user, 'exchanges') ?? excessOfAttributes(model, session.user, undefined, protocol)
     if (excess !== undefined) return excess
     model.exchanges.push({ ...wanted, creator: recordedUser(model, session) })
     return undefined
@@ -80,6 +81,8 @@ export function applyExchangeCommand(
     if (isBuiltIn(model, name)) return rejected('Forbidden')
     const { protocol, ifProtocol = known.protocol ?? null } = command
     if (!isDeepStrictEqual(known.protocol ?? null, ifProtocol)) return rejected('Conflict')
+    const excess = excessOfAttributes(model, known.creator ?? '', known.protocol, protocol)
+    if (excess !== undefined) return excess
     known.protocol = protocol ?? undefined
     return undefined
   }

@@ -15,7 +15,7 @@ import { canGetDeadLetters } from './dead-letters.ts'
 import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from './defaults.ts'
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
-import { excessOf } from './quotas.ts'
+import { excessOf, excessOfAttributes } from './quotas.ts'
 import { has } from './rights.ts'
 import { forgetUnlimited } from './round-robin.ts'
 import { areSettings, FIXED_SETTINGS } from './settings.ts'
@@ -184,7 +184,15 @@ export function configure(
   const before = shares ? withoutDefaults(known) : known?.settings
   const settings = changed(isKept ? {} : before, changes)
   // A rejected command has no effect, so an exclusive queue changes its owner only after this check.
-  const rejection = rejectionOf(model, settings) ?? (known && cycleRejection(model, known, settings))
+  const rejection =
+    rejectionOf(model, settings) ??
+    excessOfAttributes(
+      model,
+      known ? (known.creator ?? '') : session.user,
+      known?.settings.protocol,
+      settings.protocol,
+    ) ??
+    (known && cycleRejection(model, known, settings))
   if (rejection !== undefined && !isKept) return rejection
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)

@@ -137,11 +137,32 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     committedOffsets: sumOf(
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
     ),
+    scheduleBytes: sumOf(
+      model.schedules.map(({ owner, definition }) =>
+        owner === user ? Buffer.byteLength(definition.message, 'base64') : 0,
+      ),
+    ),
+    attributeBytes: sumOf([
+      ...model.queues.map(({ creator, settings }) => (creator === user ? attributeBytesOf(settings.protocol) : 0)),
+      ...model.exchanges.map(({ creator, protocol }) => (creator === user ? attributeBytesOf(protocol) : 0)),
+    ]),
+    redrives: model.redrives.filter((each) => !each.isDone && (each.user || each.queue.creator) === user).length,
     // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
     producers: 0,
     ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
     ...{ redisConsumers: 0, redisGaps: 0, transactionBatches: 0 },
   }
+}
+
+type Attributes = { readonly values: unknown } | null | undefined
+
+function attributeBytesOf(attributes: Attributes): number {
+  return Math.max(0, Buffer.byteLength(JSON.stringify(attributes?.values ?? {})) - 1000)
+}
+
+export function excessOfAttributes(model: ModelState, creator: string, before: Attributes, after: Attributes) {
+  const growth = attributeBytesOf(after) - attributeBytesOf(before)
+  return growth > 0 ? excessOf(model, creator, 'attributeBytes', growth) : undefined
 }
 
 /** The user that a new exchange or consumer records. */

@@ -88,6 +88,10 @@ function set(
     return rejected('Precondition')
   const excess = owner === session.user && known?.owner !== owner ? excessOf(model, owner, 'schedules') : undefined
   if (excess !== undefined) return excess
+  const replaced = known?.owner === owner ? known.definition.message : ''
+  const growth = Buffer.byteLength(definition.message, 'base64') - Buffer.byteLength(replaced, 'base64')
+  if (owner === session.user && growth > 0 && excessOf(model, owner, 'scheduleBytes', growth))
+    return { code: 'LimitExceeded', message: ANY_TEXT }
   const revision = model.generatedId()
   const unplanned = { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs, firedMs: 0 }
   const counts = { runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }

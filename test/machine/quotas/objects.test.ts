@@ -1,7 +1,10 @@
 /** The quotas for objects that count toward a fixed limit of the cluster. The machine is restored after every entry. */
-import { expect, it } from 'vitest'
+
+import { expect, it, onTestFinished } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { Quota } from '../../../wire/model/quotas.ts'
+import { DEAD_LETTERS } from '../support/scene.ts'
 import { type Client, codeOf } from '../support/world.ts'
 import { CHARGE, quotaScene, refusalsIn, SIZE } from './scene.ts'
 
@@ -130,4 +133,82 @@ it('a stream with keys counts those that it holds, and a trim releases them', ()
   ann.control({ type: 'trimStream', stream: 'k', partition: 0 })
   world.advance(1)
   expect(used('keys')).toBe(0)
+})
+
+it('scheduleBytes refuses growth, and lets a schedule shrink above a lowered quota', () => {
+  const { ann, bob, limit, used } = quotaScene({ scheduleBytes: 9 })
+  const set = (schedule: string, bytes: number, from = ann) => {
+    const message = Buffer.alloc(bytes).toString('base64')
+    return codeOf(from.control({ type: 'setSchedule', schedule, everyMs: 1000, topic: 's', message }))
+  }
+  expect([set('a', 6), set('a', 9), set('b', 12, bob)]).toEqual(['ok', 'ok', 'ok'])
+  expect([set('a', 12), set('b', 3), set('c', 3)]).toEqual(Array(3).fill('LimitExceeded'))
+  limit({ scheduleBytes: 0 })
+  expect([set('a', 3), used('scheduleBytes')]).toEqual(['ok', 3])
+})
+
+it('attributeBytes counts queues and topics for their creator, whoever changes them', () => {
+  const { ann, bob, used } = quotaScene({ attributeBytes: 1000 })
+  const [protocol, larger] = [1492, 1493].map((size) => ({ name: 'sqs', values: { a: 'x'.repeat(size) } }))
+  const create = (from: Client, name: string) => [
+    codeOf(from.control({ type: 'configureQueue', queue: name, settings: { protocol: protocol! } })),
+    codeOf(from.control({ type: 'declareExchange', exchange: name, kind: 'direct', protocol: protocol! })),
+  ]
+  expect([...create(ann, 'a'), ...create(bob, 'b')]).toEqual(Array(4).fill('ok'))
+  expect([
+    ...create(ann, 'c'),
+    codeOf(bob.control({ type: 'configureQueue', queue: 'a', settings: { protocol: larger! } })),
+    codeOf(bob.control({ type: 'configureExchange', exchange: 'a', protocol: larger! })),
+  ]).toEqual(Array(4).fill('LimitExceeded'))
+  ann.control({ type: 'deleteQueue', queue: 'a' })
+  ann.control({ type: 'deleteExchange', exchange: 'a' })
+  expect(used('attributeBytes')).toBe(0)
+})
+
+it("redrives counts moves and redrives of the user's own dead letters while they run", () => {
+  const { ann, bob, client, publish, world } = quotaScene({ redrives: 1 })
+  client.control({ type: 'setUser', user: 'ann', rights: { manage: false } })
+  for (const queue of ['a', 'b']) ann.control({ type: 'declareQueue', queue })
+  publish('#a', 3)
+  const move = () => codeOf(ann.control({ type: 'move', queue: 'a', to: 'b', perSecond: 1 }))
+  const redrive = (from: Client) => codeOf(from.control({ type: 'redrive', queue: DEAD_LETTERS }))
+  expect([move(), move(), redrive(ann), redrive(bob)]).toEqual(['ok', 'LimitExceeded', 'LimitExceeded', 'ok'])
+  for (let i = 0; i < 5; i++) world.advance(1000)
+  expect(redrive(ann)).toBe('ok')
+})
+
+it('connections also bounds detached sessions, which can still reconnect', () => {
+  const former = { ...limits }
+  onTestFinished(() => void Object.assign(limits, former))
+  Object.assign(limits, { sessionsBeyondQuotaMax: 2 })
+  const { world } = quotaScene({ connections: 2 })
+  const abandon = (user: string) => {
+    const client = world.open({ user, node: 'n2' })
+    world.node({ type: 'nodeLost', node: 'n2', bootId: 1 })
+    return client
+  }
+  const [first] = ['ann', 'ann', 'ann', 'bob', 'bob', 'bob', 'bob'].map(abandon)
+  expect(() => abandon('ann')).toThrow('not opened')
+  expect(first!.attach([], { user: 'ann' }).at(-1)).toMatchObject({ type: 'attached' })
+  first!.control({ type: 'closeSession' })
+  expect(() => abandon('ann')).not.toThrow()
+})
+
+it('a commit reaches a queue that was bound during the transaction, and the copies then count', () => {
+  const { ann, bob, client, transactional, publish, used, world } = quotaScene({ diskBytes: 2 * CHARGE })
+  client.queue('early', 's')
+  const producer = transactional('a', 60_000, ann)
+  producer.send(1, { size: SIZE })
+  client.queue('late', 's')
+  producer.end(true)
+  world.finish()
+  expect([used(), publish('s'), publish('s', 1, {}, bob)]).toEqual([3 * CHARGE, 1, 0])
+})
+
+it('dead letters that exceed the length limit of their target stop their publisher at its quota', () => {
+  const { ann, bob, publish, world } = quotaScene({ diskBytes: 3 * CHARGE })
+  ann.control({ type: 'configureQueue', queue: 'full', settings: { maxLength: 1, overflow: 'reject' } })
+  ann.control({ type: 'configureQueue', queue: 'a', settings: { ttlMs: 0, deadLetter: 'full' } })
+  expect(Array.from({ length: 4 }, () => publish('#a'))).toEqual([0, 0, 0, 1])
+  expect([world.machine.queues.stats('full')!.ready, publish('s', 1, {}, bob)]).toEqual([3, 0])
 })

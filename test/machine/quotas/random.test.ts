@@ -27,7 +27,16 @@ const STRICT: readonly Quota[] = [
 ]
 
 /** The random logs of the reference model reach these. */
-const OF_MODEL: readonly Quota[] = ['exchanges', 'bindings', 'consumers', 'responders', 'delayedMessages']
+const OF_MODEL: readonly Quota[] = [
+  'exchanges',
+  'bindings',
+  'consumers',
+  'responders',
+  'delayedMessages',
+  'scheduleBytes',
+  'attributeBytes',
+  'redrives',
+]
 const DRAWN = LATER_QUOTAS.filter((quota) => !OF_MODEL.includes(quota))
 
 function drawQuotas(random: Chooser, drawn: readonly Quota[]) {

@@ -192,6 +192,22 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
+    reaches: /^a rejection by the quota for (bytes of schedules|bytes of SQS|running moves)/,
+    entries: [
+      entry(function* (operator, model) {
+        const quotas = { scheduleBytes: 4, attributeBytes: 300, redrives: 1 }
+        yield operator.control({ type: 'setUser', user: 'fay', rights: { queues: ['#'] }, quotas })
+        const { control } = yield* newSender(model, 'fay')
+        for (const queue of ['from', 'to']) yield control({ type: 'declareQueue', queue })
+        for (const queue of ['from', 'to']) {
+          yield control({ type: 'configureQueue', queue, settings: { protocol: settingValues.protocol.at(-1)! } })
+          yield control({ type: 'setSchedule', schedule: queue, everyMs: 100, queue, message: 'AAEC' })
+          yield control({ type: 'move', queue: 'from', to: 'to' })
+        }
+      }),
+    ],
+  },
+  {
     reaches: /^a group is full/,
     entries: [
       entry(function* ({ control, publish }) {
