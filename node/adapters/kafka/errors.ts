@@ -56,6 +56,7 @@ export const Code = {
   memberIdRequired: 79,
   groupMaxSizeReached: 81,
   fencedInstanceId: 82,
+  electionNotNeeded: 84,
   groupSubscribedToTopic: 86,
   invalidRecord: 87,
   unstableOffsetCommit: 88,

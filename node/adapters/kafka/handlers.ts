@@ -12,6 +12,7 @@ import { fetch } from './partitions/fetch.ts'
 import { listOffsets } from './partitions/list-offsets.ts'
 import { describeLogDirs } from './partitions/log-dirs.ts'
 import { produce } from './partitions/produce.ts'
+import { alterPartitionReassignments, electLeaders, listPartitionReassignments } from './partitions/replicas.ts'
 import type { Handler } from './request-context.ts'
 import { createPartitions, createTopics, deleteRecords, deleteTopics } from './topics/administration.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './topics/configs.ts'
@@ -23,6 +24,12 @@ import {
   writeTxnMarkers,
 } from './transaction-administration.ts'
 import { addOffsetsToTxn, addPartitionsToTxn, endTxn, initProducerId, txnOffsetCommit } from './transactions.ts'
+import {
+  alterClientQuotas,
+  alterUserScramCredentials,
+  describeClientQuotas,
+  describeUserScramCredentials,
+} from './user-configs.ts'
 
 export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   Metadata: metadata,
@@ -61,6 +68,13 @@ export const handlers: { readonly [Name in ApiName]?: Handler<Name> } = {
   ListTransactions: listTransactions,
   DescribeLogDirs: describeLogDirs,
   UpdateFeatures: updateFeatures,
+  AlterPartitionReassignments: alterPartitionReassignments,
+  ElectLeaders: electLeaders,
+  ListPartitionReassignments: listPartitionReassignments,
+  AlterClientQuotas: alterClientQuotas,
+  AlterUserScramCredentials: alterUserScramCredentials,
+  DescribeClientQuotas: describeClientQuotas,
+  DescribeUserScramCredentials: describeUserScramCredentials,
   DescribeAcls: describeAcls,
   CreateAcls: createAcls,
   DeleteAcls: deleteAcls,

@@ -13,6 +13,10 @@ async function scene() {
   return { client, topic, topicId }
 }
 
+function unsupported(reason: string) {
+  return { errorCode: Code.unsupportedVersion, errorMessage: expect.stringContaining(reason) }
+}
+
 it('An open transaction is listed once and described, and an abort ends it in all its partitions', async () => {
   const [{ client, topic }, other] = [await scene(), await scene()]
   const producer = await producerOf(client, newName(), 3_600_000)
@@ -114,7 +118,7 @@ it('DescribeLogDirs has the size of each partition', async () => {
 it('A broker has read-only configs', async () => {
   const { client } = await scene()
   const broker = { resourceType: 4, resourceName: `${(await client.call('DescribeCluster', {})).controllerId}` }
-  const configurationKeys = ['transaction.max.timeout.ms', 'message.max.bytes']
+  const configurationKeys = ['log.retention.hours', 'transaction.max.timeout.ms', 'message.max.bytes']
   const { results } = await client.call('DescribeConfigs', {
     resources: [
       { ...broker, configurationKeys },
@@ -122,9 +126,48 @@ it('A broker has read-only configs', async () => {
     ],
   })
   expect(results).toMatchObject([
-    { configs: [{ value: '3600000', readOnly: true }, { value: '1048588' }] },
+    { configs: [{ value: '168' }, { value: '3600000', readOnly: true }, { value: '1048588' }] },
     { errorCode: Code.invalidRequest },
   ])
+})
+
+it('No partition needs an election, and a reassignment is refused with the reason', async () => {
+  const { client, topic } = await scene()
+  const elect = async (partitions?: number[]) =>
+    (await client.call('ElectLeaders', { topicPartitions: partitions ? [{ topic, partitions }] : null }))
+      .replicaElectionResults
+  expect(await elect()).toEqual([])
+  expect((await elect([1, 2]))[0]!.partitionResult).toMatchObject([
+    { partitionId: 1, errorCode: Code.electionNotNeeded },
+    { partitionId: 2, errorCode: Code.unknownTopicOrPartition },
+  ])
+  const refusal = unsupported('every node has every partition')
+  const topics = [{ name: topic, partitions: [{ partitionIndex: 1, replicas: [1] }] }]
+  expect(await client.call('AlterPartitionReassignments', { topics })).toMatchObject({
+    ...refusal,
+    responses: [{ name: topic, partitions: [{ partitionIndex: 1, ...refusal }] }],
+  })
+})
+
+it('The list of reassignments is empty, also when kafka-topics names every partition of a large cluster', async () => {
+  const client = await wireClientOf(mesh())
+  const topics = Array.from({ length: 30 }, () => ({ name: newName(), partitionIndexes: [...Array(1000).keys()] }))
+  expect(await client.call('ListPartitionReassignments', { topics })).toMatchObject({ errorCode: 0, topics: [] })
+})
+
+it('Client quotas and SCRAM credentials are refused with the command to use instead', async () => {
+  const client = await wireClientOf(mesh())
+  const entities = ['a', null].map((entityName) => [{ entityType: 'user', entityName }])
+  const entries = entities.map((entity) => ({ entity, ops: [{ key: 'request_percentage', value: 12.3 }] }))
+  expect((await client.call('AlterClientQuotas', { entries })).entries).toEqual(
+    entities.map((entity) => ({ entity, ...unsupported('meshmq user') })),
+  )
+  expect(await client.call('DescribeClientQuotas', {})).toMatchObject({ errorCode: 0, entries: [] })
+  const changes = { deletions: [{ name: 'a' }], upsertions: [{ name: 'a' }, { name: 'b' }] }
+  expect((await client.call('AlterUserScramCredentials', changes)).results).toEqual(
+    ['a', 'b'].map((user) => ({ user, ...unsupported('--scram') })),
+  )
+  expect(await client.call('DescribeUserScramCredentials', {})).toMatchObject(unsupported('--scram'))
 })
 
 it('A fetch by topic id does not read a later topic of the same name', async () => {

@@ -26,6 +26,8 @@ const elementLimits: Partial<Record<ApiName, ElementLimits>> = {
   Metadata: ALL_PARTITIONS,
   Fetch: ALL_PARTITIONS,
   DescribeLogDirs: ALL_PARTITIONS,
+  ElectLeaders: ALL_PARTITIONS,
+  ListPartitionReassignments: ALL_PARTITIONS,
   ListOffsets: ALL_PARTITIONS,
   ConsumerGroupHeartbeat: ALL_PARTITIONS,
   OffsetFetch: ALL_PARTITIONS,

@@ -1175,6 +1175,298 @@ export const apis = {
       },
     ],
   },
+  ElectLeaders: {
+    key: 43,
+    from: 0,
+    to: 2,
+    flexibleFrom: 2,
+    request: [
+      { name: 'electionType', from: 1, type: 'int8' },
+      {
+        name: 'topicPartitions',
+        isArray: true,
+        nullableFrom: 0,
+        type: [
+          { name: 'topic', type: 'string' },
+          { name: 'partitions', isArray: true, type: 'int32' },
+        ],
+      },
+      { name: 'timeoutMs', initial: 60000, type: 'int32' },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'errorCode', from: 1, type: 'int16' },
+      {
+        name: 'replicaElectionResults',
+        isArray: true,
+        type: [
+          { name: 'topic', type: 'string' },
+          {
+            name: 'partitionResult',
+            isArray: true,
+            type: [
+              { name: 'partitionId', type: 'int32' },
+              { name: 'errorCode', type: 'int16' },
+              { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  ListPartitionReassignments: {
+    key: 46,
+    from: 0,
+    to: 0,
+    flexibleFrom: 0,
+    request: [
+      { name: 'timeoutMs', initial: 60000, type: 'int32' },
+      {
+        name: 'topics',
+        isArray: true,
+        nullableFrom: 0,
+        initial: null,
+        type: [
+          { name: 'name', type: 'string' },
+          { name: 'partitionIndexes', isArray: true, type: 'int32' },
+        ],
+      },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'errorCode', type: 'int16' },
+      { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+      {
+        name: 'topics',
+        isArray: true,
+        type: [
+          { name: 'name', type: 'string' },
+          {
+            name: 'partitions',
+            isArray: true,
+            type: [
+              { name: 'partitionIndex', type: 'int32' },
+              { name: 'replicas', isArray: true, type: 'int32' },
+              { name: 'addingReplicas', isArray: true, type: 'int32' },
+              { name: 'removingReplicas', isArray: true, type: 'int32' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  AlterPartitionReassignments: {
+    key: 45,
+    from: 0,
+    to: 1,
+    flexibleFrom: 0,
+    request: [
+      { name: 'timeoutMs', initial: 60000, type: 'int32' },
+      { name: 'allowReplicationFactorChange', from: 1, initial: true, type: 'bool' },
+      {
+        name: 'topics',
+        isArray: true,
+        type: [
+          { name: 'name', type: 'string' },
+          {
+            name: 'partitions',
+            isArray: true,
+            type: [
+              { name: 'partitionIndex', type: 'int32' },
+              { name: 'replicas', isArray: true, nullableFrom: 0, initial: null, type: 'int32' },
+            ],
+          },
+        ],
+      },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'allowReplicationFactorChange', from: 1, initial: true, type: 'bool' },
+      { name: 'errorCode', type: 'int16' },
+      { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+      {
+        name: 'responses',
+        isArray: true,
+        type: [
+          { name: 'name', type: 'string' },
+          {
+            name: 'partitions',
+            isArray: true,
+            type: [
+              { name: 'partitionIndex', type: 'int32' },
+              { name: 'errorCode', type: 'int16' },
+              { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  DescribeClientQuotas: {
+    key: 48,
+    from: 0,
+    to: 1,
+    flexibleFrom: 1,
+    request: [
+      {
+        name: 'components',
+        isArray: true,
+        type: [
+          { name: 'entityType', type: 'string' },
+          { name: 'matchType', type: 'int8' },
+          { name: 'match', nullableFrom: 0, type: 'string' },
+        ],
+      },
+      { name: 'strict', type: 'bool' },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'errorCode', type: 'int16' },
+      { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+      {
+        name: 'entries',
+        isArray: true,
+        nullableFrom: 0,
+        type: [
+          {
+            name: 'entity',
+            isArray: true,
+            type: [
+              { name: 'entityType', type: 'string' },
+              { name: 'entityName', nullableFrom: 0, type: 'string' },
+            ],
+          },
+          {
+            name: 'values',
+            isArray: true,
+            type: [
+              { name: 'key', type: 'string' },
+              { name: 'value', type: 'float64' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  AlterClientQuotas: {
+    key: 49,
+    from: 0,
+    to: 1,
+    flexibleFrom: 1,
+    request: [
+      {
+        name: 'entries',
+        isArray: true,
+        type: [
+          {
+            name: 'entity',
+            isArray: true,
+            type: [
+              { name: 'entityType', type: 'string' },
+              { name: 'entityName', nullableFrom: 0, type: 'string' },
+            ],
+          },
+          {
+            name: 'ops',
+            isArray: true,
+            type: [
+              { name: 'key', type: 'string' },
+              { name: 'value', type: 'float64' },
+              { name: 'remove', type: 'bool' },
+            ],
+          },
+        ],
+      },
+      { name: 'validateOnly', type: 'bool' },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      {
+        name: 'entries',
+        isArray: true,
+        type: [
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+          {
+            name: 'entity',
+            isArray: true,
+            type: [
+              { name: 'entityType', type: 'string' },
+              { name: 'entityName', nullableFrom: 0, type: 'string' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  DescribeUserScramCredentials: {
+    key: 50,
+    from: 0,
+    to: 0,
+    flexibleFrom: 0,
+    request: [{ name: 'users', isArray: true, nullableFrom: 0, type: [{ name: 'name', type: 'string' }] }],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      { name: 'errorCode', type: 'int16' },
+      { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+      {
+        name: 'results',
+        isArray: true,
+        type: [
+          { name: 'user', type: 'string' },
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+          {
+            name: 'credentialInfos',
+            isArray: true,
+            type: [
+              { name: 'mechanism', type: 'int8' },
+              { name: 'iterations', type: 'int32' },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  AlterUserScramCredentials: {
+    key: 51,
+    from: 0,
+    to: 0,
+    flexibleFrom: 0,
+    request: [
+      {
+        name: 'deletions',
+        isArray: true,
+        type: [
+          { name: 'name', type: 'string' },
+          { name: 'mechanism', type: 'int8' },
+        ],
+      },
+      {
+        name: 'upsertions',
+        isArray: true,
+        type: [
+          { name: 'name', type: 'string' },
+          { name: 'mechanism', type: 'int8' },
+          { name: 'iterations', type: 'int32' },
+          { name: 'salt', type: 'bytes' },
+          { name: 'saltedPassword', type: 'bytes' },
+        ],
+      },
+    ],
+    response: [
+      { name: 'throttleTimeMs', type: 'int32' },
+      {
+        name: 'results',
+        isArray: true,
+        type: [
+          { name: 'user', type: 'string' },
+          { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', nullableFrom: 0, type: 'string' },
+        ],
+      },
+    ],
+  },
   DescribeAcls: {
     key: 29,
     from: 1,

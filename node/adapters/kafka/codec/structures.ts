@@ -141,6 +141,7 @@ export class StructureReader {
     if (type === 'structure') return this.#structure(field.fields)
     if (type === 'bool') return from.int(1) !== 0
     if (type === 'int64') return from.int64()
+    if (type === 'float64') return from.take(8).readDoubleBE()
     if (type === 'uuid') return from.take(16).toString('hex')
     if (type !== 'string' && type !== 'bytes' && type !== 'records') return from.int(sizeOf(type))
     const length = this.#length(field, type === 'string' ? 2 : 4, !field.isArray)
@@ -241,6 +242,7 @@ export class StructureWriter {
     if (type === 'structure') return this.#structure(fields, value as Record<string, unknown>)
     if (type === 'bool') return out.byte(Number(value))
     if (type === 'int64') return out.int64(value as number)
+    if (type === 'float64') return this.#float(value as number)
     if (type === 'uuid') return out.put(Buffer.from(value as string, 'hex'))
     if (type !== 'string' && type !== 'bytes' && type !== 'records') return out.int(sizeOf(type), value as number)
     if (type === 'string') return this.#string(value as string)
@@ -248,6 +250,11 @@ export class StructureWriter {
     this.#length(bytes.length, 4)
     if (type === 'records') this.#onRecords(bytes)
     else out.put(bytes)
+  }
+
+  #float(value: number): void {
+    const at = this.#out.reserve(8)
+    this.#out.bytes.writeDoubleBE(value, at)
   }
 
   #string(text: string): void {

@@ -7,6 +7,7 @@ interface Scalars {
   int16: number
   int32: number
   int64: number
+  float64: number
   string: string
   /** 32 hexadecimal digits. */
   uuid: string

@@ -1,14 +1,18 @@
 /** The configs of a broker, which tools read to learn defaults and limits. All of them are read-only. */
+import { limits } from '../../../../wire/limits.ts'
 import { Code, KafkaError } from '../errors.ts'
 import type { RequestContext } from '../request-context.ts'
 import { ConfigType, settings } from './settings.ts'
 
+const HOUR_MS = 3_600_000
 const Source = { staticBroker: 4, initial: 5 } as const
 
 /** The broker configs that are the defaults of topic configs. */
 const topicDefaults = {
   'compression.type': 'compression.type',
   'log.cleaner.delete.retention.ms': 'delete.retention.ms',
+  'log.cleaner.max.compaction.lag.ms': 'max.compaction.lag.ms',
+  'log.cleaner.min.cleanable.ratio': 'min.cleanable.dirty.ratio',
   'log.cleaner.min.compaction.lag.ms': 'min.compaction.lag.ms',
   'log.cleanup.policy': 'cleanup.policy',
   'log.message.timestamp.after.max.ms': 'message.timestamp.after.max.ms',
@@ -56,8 +60,12 @@ export function brokerConfigs({ host, brokers }: RequestContext, id: string, wit
     described('default.replication.factor', 'int', replicas.length),
     described('delete.topic.enable', 'boolean', true),
     described('group.initial.rebalance.delay.ms', 'int', 0),
+    described('log.cleaner.enable', 'boolean', true),
+    // Monitoring tools read this form, since `log.retention.ms` is usually unset in Kafka.
+    described('log.retention.hours', 'int', Number(settings['retention.ms']!.initial) / HOUR_MS, Source.initial),
     described('node.id', 'int', id),
     described('num.partitions', 'int', host.options.partitions ?? 1),
+    described('offset.metadata.max.bytes', 'int', limits.offsetMetadataCharactersMax),
     described('transaction.max.timeout.ms', 'int', host.publicFacts.transactionMsMax),
     ...Object.entries(topicDefaults).map(([name, ofTopic]) =>
       described(name, settings[ofTopic]!.type, settings[ofTopic]!.initial, Source.initial),
