@@ -2,6 +2,7 @@
 import { queueSchema } from '../definitions/file.ts'
 import { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { Queues } from '../methods/queues.ts'
+import { streamDeletion } from '../methods/stream-deletion.ts'
 import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
 
 /** Returns the AMQP methods for the queues of a virtual host, so that a route behaves as an AMQP client's call does. */
@@ -23,7 +24,7 @@ export async function deleteQueue(call: Call, vhost: string, name: string): Prom
   const queue = hostNamed(call, vhost).fullName(name)
   const [ifEmpty, ifUnused] = [query.get('if-empty') === 'true', query.get('if-unused') === 'true']
   if (services.publicFacts.kindOf(queue) === 'stream')
-    await raw.command({ type: 'deleteStream', stream: queue, ifEmpty })
+    await raw.command(await streamDeletion(services.viewOf(raw.session), queue, ifEmpty))
   else await raw.command({ type: 'deleteQueue', queue, ifEmpty, ifUnused })
   return NO_CONTENT
 }

@@ -163,6 +163,25 @@ export const kafkaCalls: Calls = {
     async ({ kafka }, { object }) => listed(await kafka.call('DescribeLogDirs', { topics: null }), object),
   ],
   UpdateFeatures: [[], request((kafka) => kafka.call('UpdateFeatures', {}))],
+  ElectLeaders: [
+    [topic],
+    request(
+      (kafka, { object }) => kafka.call('ElectLeaders', { topicPartitions: [{ topic: object, partitions: [0] }] }),
+      Code.electionNotNeeded,
+    ),
+  ],
+  ListPartitionReassignments: [[], request((kafka) => kafka.call('ListPartitionReassignments', {}))],
+  AlterPartitionReassignments: [
+    [],
+    request((kafka) => kafka.call('AlterPartitionReassignments', {}), Code.unsupportedVersion),
+  ],
+  DescribeClientQuotas: [[], request((kafka) => kafka.call('DescribeClientQuotas', {}))],
+  AlterClientQuotas: [[], request((kafka) => kafka.call('AlterClientQuotas', {}))],
+  DescribeUserScramCredentials: [
+    [],
+    request((kafka) => kafka.call('DescribeUserScramCredentials', {}), Code.unsupportedVersion),
+  ],
+  AlterUserScramCredentials: [[], request((kafka) => kafka.call('AlterUserScramCredentials', {}))],
   'DescribeConfigs of a broker': [
     [],
     request(async (kafka) => {
