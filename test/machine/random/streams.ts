@@ -99,8 +99,8 @@ export const streamRows: Rows<StreamCommand> = {
       stream,
       ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false),
       ifLatest: draw.random.maybe(0.3, true, false),
-      // These logs have no compacted streams. test/streams/cleaning/random.test.ts deletes those.
-      emptyAt: undefined,
+      // Only compacted streams heed this. These logs have none: test/streams/cleaning/random.test.ts deletes those.
+      emptyAt: draw.random.maybe(0.2, ['1-0', 0] as const),
     }
   },
 }
