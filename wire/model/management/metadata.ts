@@ -15,11 +15,11 @@ export const defaultQueueTypes = ['classic', 'quorum', 'stream'] as const
 /** The description and the settings of a virtual host. */
 export interface VirtualHostMetadata {
   /** A text for operators. */
-  readonly description?: string
+  readonly description?: string | undefined
   /** Labels for operators. They have no effect. */
-  readonly tags?: readonly string[]
+  readonly tags?: readonly string[] | undefined
   /** The type of the durable queues that AMQP clients declare without `x-queue-type`. Default `classic`. */
-  readonly defaultQueueType?: 'classic' | 'quorum' | 'stream'
+  readonly defaultQueueType?: 'classic' | 'quorum' | 'stream' | undefined
 }
 
 export type UserMetadata = Readonly<Record<string, string>>
