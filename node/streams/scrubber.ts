@@ -15,7 +15,8 @@ import type { GroupLog } from '../storage/group/group-log.ts'
 import { LostMessages } from './lost-messages.ts'
 import type { PageStore } from './page-store.ts'
 
-const BYTES_PER_SECOND = 10_000_000
+/** At this rate the scrub takes less than 1 % of a core, and a round over a terabyte takes five days. */
+const BYTES_PER_SECOND = 2_500_000
 const STEP_PAGES = 256
 /** A short read is followed by the same pause. Otherwise thousands of small files would keep the node busy. */
 const STEP_PAUSE_MS = (1_000 * STEP_PAGES * PAGE_BYTES) / BYTES_PER_SECOND

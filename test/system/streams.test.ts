@@ -131,7 +131,7 @@ async function checkAllNodes(history: History, context: CheckContext): Promise<v
     node.start()
     await run(READ_WITHIN_MS, () => node.core?.replica.ready === true)
   }
-  await run(1.1 * SCRUB_START_MS + 1_000)
+  await run(1.1 * SCRUB_START_MS + 4_000)
   await conclude()
   const difference = differenceOfSegments(nodes)
   if (difference !== undefined) throw new Violation('all nodes have the same segments', difference)
