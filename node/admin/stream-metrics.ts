@@ -45,7 +45,8 @@ export async function addStreams(registry: Registry, metrics: StreamsMetrics, se
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
   const groups = await runInSlices(systemClock, metrics.groups)
   const consumerGroups = await runInSlices(systemClock, metrics.consumerGroups)
-  addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
+  await addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
+  await nextTurn(systemClock)
   addMissed(registry, groups, consumerGroups, seriesMax)
   addKeys(registry, all, seriesMax)
 }
@@ -88,16 +89,18 @@ function addMissed(
   addCounters(registry, 'meshmq_group_missed_total', 'Messages that were gone before the group took them', samples)
 }
 
-function addGroups(
+async function addGroups(
   registry: Registry,
   shown: readonly GroupMetrics[],
   consumerGroups: readonly ConsumerGroupMetrics[],
-): void {
+): Promise<void> {
   const lags = (field: 'lag' | 'lagSeconds') => samplesOf([...shown, ...consumerGroups], (each) => each[field])
   const blocked = samplesOf(shown, (each) => each.blocked)
   addGauges(registry, 'meshmq_group_lag_messages', 'Messages that the group has still to deliver', lags('lag'))
+  await nextTurn(systemClock)
   addGauges(registry, 'meshmq_group_lag_seconds', 'Age of the oldest of them', lags('lagSeconds'))
   addGauges(registry, 'meshmq_group_blocked', '1 while all that a full group holds waits', blocked)
+  await nextTurn(systemClock)
   // Only Kafka and Redis groups get these metrics. The SDK's groups are queues, so the queue metrics cover them.
   const samples = (field: 'read' | 'unsettled' | 'members') => samplesOf(consumerGroups, (each) => each[field])
   addCounters(registry, 'meshmq_group_read_total', 'Messages that the consumer group has read', samples('read'))

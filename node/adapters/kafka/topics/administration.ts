@@ -19,6 +19,9 @@ const translation: Translation = {
   Validation: Code.invalidRequest,
 }
 
+/** How many topics of a request are served at a time. A thousand at once would stall the event loop. */
+const TOPICS_AT_ONCE = 200
+
 const NAMED_TWICE: Failure = { errorCode: Code.invalidRequest, errorMessage: 'the request names the topic twice' }
 
 /** Creates a topic. Rejects with MeshError, whose code is Conflict if the topic exists. */
@@ -209,13 +212,18 @@ export const deleteRecords: Handler<'DeleteRecords'> = async ({ topics }, contex
 }
 
 /** Runs `work` for each item. A name that occurs twice is not served, and gets a single error. */
-function forEachName<Item extends { readonly name: string }, Result>(
+async function forEachName<Item extends { readonly name: string }, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
   codes: Translation,
 ): Promise<({ readonly name: string } & (Result | Failure))[]> {
-  const answers = withRepeats(items, ({ name }) => name).map(async ([item, isRepeated]) => {
-    return { name: item.name, ...(isRepeated ? NAMED_TWICE : await attempt(() => work(item), codes)) }
-  })
-  return Promise.all(answers)
+  const distinct = withRepeats(items, ({ name }) => name)
+  const results = []
+  for (let first = 0; first < distinct.length; first += TOPICS_AT_ONCE) {
+    const answers = distinct.slice(first, first + TOPICS_AT_ONCE).map(async ([item, isRepeated]) => {
+      return { name: item.name, ...(isRepeated ? NAMED_TWICE : await attempt(() => work(item), codes)) }
+    })
+    results.push(...(await Promise.all(answers)))
+  }
+  return results
 }
