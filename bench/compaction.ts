@@ -73,10 +73,13 @@ async function measure({ client, cluster }: Bench, keys: number) {
       'AlterConfigs',
       (await kafka.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: TOPIC, configs }] })).responses,
     )
+    // The cleaning may outlast the node's timeout for idle connections.
+    await kafka.close()
     while ((await stats()).records !== keys) {
       if (performance.now() - cleaningFromMs > CLEANING_MS_MAX) throw new Error('the cleaner has not finished')
       await sleep(SAMPLE_MS)
     }
+    kafka = await connect()
     // This read waits until the last changed segment is written.
     await kafka.fetch(TOPIC, keys - 1)
     const cleaning = {
