@@ -210,7 +210,7 @@ function setupParts({
     parts.push({ about: `the ${noun} '${name}'`, command })
   for (const virtualHost of virtualHosts) add('virtual host', virtualHost, { type: 'addVirtualHost', virtualHost })
   for (const { name, ...metadata } of virtualHostMetadata)
-    add('virtual host', name, { type: 'addVirtualHost', virtualHost: name, metadata })
+    add('virtual host', name, { type: 'addVirtualHost', virtualHost: name, metadata: defined(metadata) })
   for (const { boundTo, suspended, kind, protocol, ...rest } of exchanges) {
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
