@@ -170,12 +170,14 @@ it('JSON that was sent as bytes is shown as a value, --raw prints its bytes, and
 })
 
 it('adds, lists and removes virtual hosts', async () => {
-  await mesh('queue', 'declare', 'shop.orders')
+  const orders = client.queue('shop.orders')
+  await orders.declare({ maxLength: 1, overflow: 'drop-oldest' })
+  for (const body of ['dropped', 'kept']) await orders.send(body)
   expect(await mesh('vhost', 'add', 'shop')).toMatchObject({ code: 1, stderr: expect.stringContaining('shop.orders') })
   await mesh('vhost', 'add', 'shop', '--adopt')
   expect((await mesh('vhost', 'ls')).stdout).toMatch(/^shop +shop\. +1 +0$/m)
   expect((await mesh('vhost', 'rm', 'shop')).code).toBe(1)
-  await mesh('vhost', 'rm', 'shop', '--force')
+  expect((await mesh('vhost', 'rm', 'shop', '--force')).stderr).toContain("dead letters of 'shop' remain")
   expect(JSON.parse((await mesh('vhost', 'ls', '--json')).stdout)).toEqual([])
   expect((await mesh('queue', 'ls')).stdout).not.toContain('shop.orders')
 })

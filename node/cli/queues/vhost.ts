@@ -1,9 +1,12 @@
 /** `meshmq vhost`: adds, lists and removes the virtual hosts of AMQP clients. */
 import { type Command, Option } from 'commander'
+import { DEFAULT_DEAD_LETTER_QUEUE } from '../../../client/admin/dead-letter-counts.ts'
+import type { Client } from '../../../client/index.ts'
 import { defaultQueueTypes, type VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
+import { prefixOf } from '../../../wire/model/virtual-host.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
-import { example, printJson, printTable } from '../io/output.ts'
+import { example, printJson, printNote, printTable } from '../io/output.ts'
 
 type Flags = SessionOptions &
   VirtualHostMetadata & { readonly [Flag in 'adopt' | 'force' | 'keep' | 'yes' | 'json']?: boolean }
@@ -61,5 +64,16 @@ async function removeVirtualHost(name: string, options: Flags): Promise<void> {
   await withClient(options, async (client) => {
     if (force && !yes && process.stdin.isTTY) await confirm(`Delete the virtual host '${name}' with all its messages?`)
     await client.admin.removeVirtualHost(name, { force, keep })
+    if (!keep) await reportDeadLetters(client, name)
   })
+}
+
+/** Dead letters outlive their queues. An admin who may not read them is told nothing. */
+async function reportDeadLetters(client: Client, name: string): Promise<void> {
+  const counts = await client
+    .queue(DEFAULT_DEAD_LETTER_QUEUE)
+    .deadLetterCounts()
+    .catch(() => [])
+  if (!counts.some(({ queue }) => queue.startsWith(`${prefixOf(name)}.`))) return
+  printNote(`dead letters of '${name}' remain in ${DEFAULT_DEAD_LETTER_QUEUE}: see "meshmq dlq ls"`)
 }
