@@ -83,6 +83,20 @@ it('A regular expression matches whole names that the user may read, and follows
   expect(await a.heartbeat()).toEqual([])
 })
 
+it('A member keeps consuming when its topic outgrows the quota committedOffsets', async () => {
+  const password = 'a long password'
+  const setQuota = (committedOffsets: number) =>
+    root.admin.setUser(name, { password, rights: { read: [name] }, quotas: { committedOffsets } })
+  await setQuota(2)
+  a.client = await connect(name, password)
+  await a.join([name])
+  await client.call('CreatePartitions', { topics: [{ name, count: 3, assignments: null }] })
+  expect([await a.heartbeat(), await a.commit(name)]).toEqual([[[0, 1]], 0])
+  await setQuota(3)
+  a.client = await connect(name, password)
+  expect(await a.heartbeat()).toEqual([[0, 1, 2]])
+})
+
 describe('A topic that a response omits while its member still revokes other partitions', () => {
   let other: string
 

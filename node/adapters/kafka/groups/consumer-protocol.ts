@@ -30,7 +30,12 @@ import type { Handler, RequestContext } from '../request-context.ts'
 import { streamIdIn, streamNameOf } from '../topics/names.ts'
 import { assignedTopics } from './assignments.ts'
 import { currentGroup, groupErrors, permittedGroup, send, shortened } from './commands.ts'
-import { outdatedSubscription, type ResolvedSubscription, resolveSubscription } from './subscriptions.ts'
+import {
+  outdatedSubscription,
+  type ResolvedSubscription,
+  reportOmittedPartitions,
+  resolveSubscription,
+} from './subscriptions.ts'
 
 type Heartbeat = Request<'ConsumerGroupHeartbeat'>
 type Answer = Response<'ConsumerGroupHeartbeat'>
@@ -151,6 +156,10 @@ async function reconcile(
     (command.rack ?? membership.rack) !== membership.rack ||
     (command.assignor ?? membership.assignor) !== membership.assignor
   if (isChanged || canAdvance(group, membership, hasRevoked)) await send(context, { ...command, hasRevoked })
+  if (command.subscription !== undefined) {
+    const applied = findMember(context, identity)
+    reportOmittedPartitions(context, applied.group, applied.membership.subscription)
+  }
   return mayConsume
 }
 

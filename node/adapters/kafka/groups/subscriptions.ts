@@ -3,6 +3,7 @@
  * evaluated here, in time slices, so they cost the state machine nothing.
  */
 import { limits } from '../../../../wire/limits.ts'
+import type { KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import {
   type GroupAssignmentView,
   hasChangedStreams,
@@ -58,8 +59,29 @@ export async function outdatedSubscription(
   const streams = subscribedStreams(resolved.topics, resolved.matches, (name) => context.may('read stream', name))
   if (!isSameList(streams, subscription.streams)) return resolved
   if (hasChangedStreams(assignment, streams, context.view.streamMetadata)) return resolved
-  nextChecks.set(subscription, systemClock.now() + (cost.topics - TOPICS_WITHOUT_PAUSE) * PAUSE_MS_PER_TOPIC)
+  pauseChecks(subscription, cost.topics)
   return undefined
+}
+
+/**
+ * Call it after the group has applied a subscription. Logs a warning if the group has left out partitions because of its
+ * limit, since the members get no error for that.
+ */
+export function reportOmittedPartitions(
+  { view, warn }: RequestContext,
+  { name, assignment }: KafkaGroupView,
+  subscription: SubscriptionView,
+): void {
+  if (!hasChangedStreams(assignment!, subscription.streams, view.streamMetadata)) return
+  warn('a consumer group does not get the new partitions of its topics', {
+    group: name,
+    reason: 'they exceed the limit or the quota committedOffsets',
+  })
+  pauseChecks(subscription, subscription.regex === '' ? subscription.topics.length : view.allStreamMetadata().length)
+}
+
+function pauseChecks(subscription: SubscriptionView, topics: number): void {
+  nextChecks.set(subscription, systemClock.now() + (topics - TOPICS_WITHOUT_PAUSE) * PAUSE_MS_PER_TOPIC)
 }
 
 /** Compiles an expression that, as in Kafka, must match the whole name. Throws KafkaError if it is invalid. */

@@ -48,6 +48,9 @@ function subscriptionsIn(group: KafkaGroup | undefined): Map<string, Subscriptio
  * Checks that the member `id`, which is or replaces `previous`, can have the subscription `wanted`. Changes nothing, and
  * returns undefined if nothing needs to change. Members with an equal subscription get the same streams, so a new topic
  * that matches their regular expression causes only one rebalance.
+ *
+ * If topics have grown beyond the group's limit on partitions, the group goes on without the new partitions. Only a new
+ * subscription that adds a topic is refused.
  */
 export function planSubscription(
   state: State,
@@ -76,11 +79,23 @@ export function planSubscription(
   const most = limits.subscribedTopicsPerGroupMax
   const tooMany = excess(0, names, most, 'topics in the distinct subscriptions of the consumer group')
   if (tooMany !== undefined) return tooMany
-  const { streams, pools } = poolsOf([...subscriptions.values()], find)
+  let { streams, pools } = poolsOf([...subscriptions.values()], find)
   const assignment = group?.assignment
   // A change that adds no partition is allowed even above a limit.
   const isKnown = assignment && !hasChangedStreams(assignment, [...streams.keys()], find)
   const partitions = isKnown ? 0 : Math.max(partitionsIn(streams), assignment?.owned.size ?? 0)
+  const overLimit = excessOfPartitions(state, group, group?.creator ?? wanted.user, partitions)
+  if (overLimit !== undefined) {
+    if (assignment === undefined) return overLimit
+    const addsTopic = wanted.streams.some((name) => streams.has(name) && !assignment.streams.has(name))
+    if (addsTopic && equal === undefined) return overLimit
+    const findWithoutGrowth = (name: string) => {
+      const [known, current] = [assignment.streams.get(name), find(name)]
+      return known && current && { id: current.id, partitions: Math.min(known.partitions, current.partitions) }
+    }
+    if (isKept && !hasChangedStreams(assignment, own.streams, findWithoutGrowth)) return undefined
+    ;({ streams, pools } = poolsOf([...subscriptions.values()], findWithoutGrowth))
+  }
   const rejection =
     excessOfNames([...subscriptions.values()]) ??
     excess(0, countSubscribers(pools), most, 'overlaps between the subscriptions of the consumer group') ??
@@ -89,8 +104,7 @@ export function planSubscription(
       wanted.user,
       group,
       charactersIn(distinct) - charactersIn(subscriptionsIn(group).values()),
-    ) ??
-    excessOfPartitions(state, group, group?.creator ?? wanted.user, partitions)
+    )
   return rejection ?? { subscriptions, streams }
 }
 

@@ -162,6 +162,25 @@ describe('limits', () => {
     expect(codeOf(ann.control(heartbeatOf('b', 0, { group: 'g0' })))).toBe('ok')
   })
 
+  it('A group whose topics outgrow the limit committedOffsets keeps its partitions, and gets the others later', () => {
+    const { client, beat, epoch, joinClassic, leave } = consumerScene()
+    const setLimit = (value: number) => client.control({ type: 'setLimit', limit: 'committedOffsets', value })
+    const matching = (...matches: string[]) => ({ subscription: { topics: [], regex: '.*', matches } })
+    client.control({ type: 'growStream', stream: 's', partitions: 3 })
+    setLimit(3)
+    const before = [beat('a', matching('s')), epoch('a')]
+    client.control({ type: 'growStream', stream: 's', partitions: 4 })
+    expect([beat('a', matching('s')), epoch('a')]).toEqual(before)
+    client.control({ type: 'declareStream', stream: 't', retention: {} })
+    expect(beat('a', matching('s', 't'))).toEqual([0, 1, 2])
+    expect([beat('b', { subscription: subscribing('t') }), beat('b'), leave('b')]).toEqual(['LimitExceeded', [], 'ok'])
+    setLimit(5)
+    expect(beat('a', matching('s', 't'))).toHaveLength(5)
+    client.control({ type: 'growStream', stream: 's', partitions: 9 })
+    client.control({ type: 'deleteStream', stream: 't' })
+    expect([beat('a', matching('s')), joinClassic('c')]).toEqual([[0, 1, 2, 3], 'ok'])
+  })
+
   it('Equal subscriptions count once toward the topics of a group (without restores)', () => {
     const { beat } = consumerScene(new World())
     const topics = Array.from({ length: 25_001 }, (_, i) => `t${i}`)
