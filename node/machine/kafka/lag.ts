@@ -10,7 +10,10 @@ export function kafkaLags(state: State): GroupLags {
   return {
     groups: byName.keys(),
     streamsOf: (group) => byName.get(group)?.offsets.keys() ?? [],
-    statsOf: (group, stream) => statsOf(byName.get(group)!, state.streams.get(stream)!),
+    statsOf(name, stream) {
+      const group = byName.get(name)
+      return group?.offsets.has(stream) ? statsOf(group, state.streams.get(stream)!) : undefined
+    },
   }
 }
 

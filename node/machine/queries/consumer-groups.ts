@@ -23,15 +23,16 @@ export function* consumerGroupStats(state: State, after = '', only?: string): Ge
   const names = new Set(protocols.flatMap(({ groups }) => [...groups]))
   const [afterGroup = '', afterStream] = after.split(SEPARATOR)
   for (const name of [...names].filter((each) => each >= afterGroup).sort()) {
-    let last = name === afterGroup ? afterStream : ''
-    while (last !== undefined) {
-      const isWanted = (stream: string) => stream > last! && stream === (only ?? stream)
-      const streams = protocols.map((lags) => new Set([...lags.streamsOf(name)].filter(isWanted)))
-      const part = [...new Set(streams.flatMap((each) => [...each]))].sort().slice(0, PART_STREAMS)
-      yield part.map((stream) =>
-        protocols.flatMap((lags, i) => (streams[i]!.has(stream) ? lags.statsOf(name, stream) : [])).reduce(merged),
-      )
-      last = part[PART_STREAMS - 1]
+    const last = name === afterGroup ? afterStream : ''
+    if (last === undefined) continue
+    const all = only === undefined ? new Set(protocols.flatMap((lags) => [...lags.streamsOf(name)])) : [only]
+    const streams = [...all].filter((stream) => stream > last).sort()
+    // A group without streams has an empty part, so that the caller can pause after any group.
+    for (let i = 0; i === 0 || i < streams.length; i += PART_STREAMS) {
+      yield streams.slice(i, i + PART_STREAMS).flatMap((stream) => {
+        const rows = protocols.flatMap((lags) => lags.statsOf(name, stream) ?? [])
+        return rows.length === 0 ? [] : rows.reduce(merged)
+      })
     }
   }
 }

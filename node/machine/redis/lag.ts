@@ -15,8 +15,12 @@ export function redisLags({ streams }: State): GroupLags {
   }
   return {
     groups: byGroup.keys(),
-    streamsOf: (group) => byGroup.get(group)?.filter((stream) => streams.get(stream)?.redisGroups.has(group)) ?? [],
-    statsOf: (group, stream) => statsOf(groupsOf(streams.get(stream)!).get(group)!, streams.get(stream)!),
+    streamsOf: (group) => byGroup.get(group) ?? [],
+    statsOf(name, streamName) {
+      const stream = streams.get(streamName)
+      const group = stream && groupsOf(stream).get(name)
+      return group && statsOf(group, stream)
+    },
   }
 }
 

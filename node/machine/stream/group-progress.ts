@@ -17,13 +17,13 @@ export interface GroupProgress {
 }
 
 /**
- * Gives access to the consumer groups of one protocol (Kafka or Redis), for their lag statistics. `statsOf` may be
- * called only with a stream that `streamsOf` has just returned for the group.
+ * Gives access to the consumer groups of one protocol (Kafka or Redis), for their lag statistics. `statsOf` returns
+ * undefined if the group does not read the stream, or no longer does.
  */
 export interface GroupLags {
   readonly groups: Iterable<string>
   streamsOf(group: string): Iterable<string>
-  statsOf(group: string, stream: string): ConsumerGroupStats
+  statsOf(group: string, stream: string): ConsumerGroupStats | undefined
 }
 
 export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }

@@ -40,29 +40,39 @@ export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, numb
 /** The names of a group's streams by their ids, so that a heartbeat need not visit the streams of other members. */
 const streamNames = new WeakMap<GroupAssignmentView['streams'], ReadonlyMap<number, string>>()
 
+/** Groups the partitions by their streams. Omits the streams that no member subscribes to any more. */
+function assignedStreams(
+  { streams }: GroupAssignmentView,
+  ids: Iterable<PartitionId>,
+): { id: number; name: string; partitions: number[] }[] {
+  const names = streamNames.get(streams) ?? new Map(Array.from(streams, ([name, { id }]) => [id, name]))
+  streamNames.set(streams, names)
+  return [...partitionsByStream(ids)].flatMap(([id, partitions]) =>
+    names.has(id) ? { id, name: names.get(id)!, partitions } : [],
+  )
+}
+
 /**
  * Returns the assignment for a ConsumerGroupHeartbeat response. It omits the topics that have been deleted, that the
  * user may no longer see, or that no member subscribes to any more.
  */
 export function assignedTopics(
   context: RequestContext,
-  { streams }: GroupAssignmentView,
+  assignment: GroupAssignmentView,
   ids: Iterable<PartitionId>,
 ): { topicId: string; partitions: number[] }[] {
-  const names = streamNames.get(streams) ?? new Map(Array.from(streams, ([name, { id }]) => [id, name]))
-  streamNames.set(streams, names)
-  return [...partitionsByStream(ids)].flatMap(([id, partitions]) => {
-    const stream = names.has(id) ? context.view.streamMetadata(names.get(id)!) : undefined
+  return assignedStreams(assignment, ids).flatMap(({ id, name, partitions }) => {
+    const stream = context.view.streamMetadata(name)
     return stream?.id === id ? { topicId: topicIdOf(context, stream), partitions } : []
   })
 }
 
 /** Encodes the assignment for a SyncGroup response. */
-export function classicAssignmentOf({ streams }: GroupAssignmentView, ids: Iterable<PartitionId>): Buffer {
-  const byStream = partitionsByStream(ids)
-  const topics = [...streams].flatMap(([name, { id }]) =>
-    byStream.has(id) ? { topic: decodeName(name), partitions: byStream.get(id) } : [],
-  )
+export function classicAssignmentOf(assignment: GroupAssignmentView, ids: Iterable<PartitionId>): Buffer {
+  const topics = assignedStreams(assignment, ids).map(({ name, partitions }) => ({
+    topic: decodeName(name),
+    partitions,
+  }))
   const out = new ByteWriter()
   new StructureWriter(out, { version: 0, isFlexible: false }).write(CLASSIC_ASSIGNMENT, { topics })
   return out.written

@@ -1,10 +1,12 @@
 /** What consumer groups and reader groups have read and missed. The machine is restored after every entry. */
 import { expect, it } from 'vitest'
+import type { ConsumerGroupStats } from '../../../../wire/model/consumer-group.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { pipelineFrame } from '../../redis/client.ts'
 import { MirroredWorld } from '../../support/checkpoints.ts'
 import { scene } from '../../support/scene.ts'
+import { World } from '../../support/world.ts'
 
 /** The message at an offset has the id `1-${offset + 1}`. */
 function stream(version?: number) {
@@ -101,4 +103,19 @@ it('the statistics skip a group whose stream was deleted between two of their st
     client.control({ type: 'deleteStream', stream: 's' })
   }
   expect(rows).toEqual(['a'])
+})
+
+it('the statistics of a group with many streams come in sorted parts, and continue after a cursor', () => {
+  const { world, client } = scene(new World())
+  const { consumerGroups } = world.machine
+  const names = Array.from({ length: 503 }, (_, i) => `s${1_000 + i}`)
+  world.apply(...names.map((stream) => client.controlFrame({ type: 'declareStream', stream, retention: {} })))
+  const offsets = names.map((stream) => ({ stream, partition: 0, offset: 0, metadata: '' })).reverse()
+  client.control({ type: 'commitOffsets', group: 'g', member: '', generation: -1, offsets })
+  const parts = consumerGroups.stats()
+  const first: ConsumerGroupStats[] = parts.next().value
+  client.control({ type: 'deleteStream', stream: names.pop()! })
+  const rows = [first, ...parts].flat()
+  expect(rows.map(({ stream }) => stream)).toEqual(names)
+  expect([...consumerGroups.stats(consumerGroups.cursorAfter(rows[0]!))].flat()).toEqual(rows.slice(1))
 })
