@@ -30,6 +30,7 @@ export { encodeBackfillFrame } from './entry/backfill-frame.ts'
 export {
   CHARGE_ENDS_MAX,
   type CleanerStep,
+  GAP_LENGTHS_MAX,
   MIGRATED_ROWS_MAX,
   REWRITE_SOURCES_MAX,
   type RewrittenSize,

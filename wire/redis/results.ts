@@ -174,11 +174,13 @@ export type Result<Type extends OperationType = OperationType> = Results[Type] |
 
 /**
  * What the state machine needs to know about entries in stream segments before it can apply a transaction: the offsets
- * of `ids`, or the ids of `count` entries from `offset` on. The adapter looks them up and tries again.
+ * of `ids`, or the ids of `count` entries from `offset` on. The adapter looks them up and tries again. With
+ * `gapIndex`, it waits until the leader has indexed the gaps of a stream that was compacted.
  */
 export type Need = { readonly name: string; readonly streamId: number } & (
   | { readonly ids: readonly bigint[] }
   | { readonly offset: number; readonly count: number }
+  | { readonly gapIndex: true }
 )
 
 /**

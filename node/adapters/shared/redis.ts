@@ -31,7 +31,12 @@ export interface RedisServices {
    * Looks up the ids of sealed stream entries that `needs` asks for, which the state machine cannot read itself, and
    * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction.
    */
-  withIds(transaction: RedisTransaction, needs: readonly Need[], attempt: number): Promise<RedisTransaction>
+  withIds(
+    transaction: RedisTransaction,
+    needs: readonly Need[],
+    attempt: number,
+    signal: AbortSignal,
+  ): Promise<RedisTransaction>
   /**
    * Reads the bodies of a result's messages from the log. The log may have dropped removed messages unless the result
    * is pinned. `onBytes` gets the size of each message, and may throw to end the read. Rejects with MeshError.

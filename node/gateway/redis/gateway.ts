@@ -2,14 +2,22 @@
  * Serves the Redis adapter of this node: it delivers the results of pipelines, runs reads, and loads the bodies of
  * messages.
  */
+import { MeshError } from '../../../wire/errors.ts'
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import { pause } from '../../base/clock.ts'
 import type { Machine, StreamSegment } from '../../machine/index.ts'
 import type { PartitionReader, PartitionReaderOptions } from '../queries/partition-reader.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
-export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments'> {
+/** How long a command waits for the gap index of its stream, and how often it checks. */
+const GAP_INDEX_WAIT_MS = 30_000
+const GAP_INDEX_POLL_MS = 50
+/** Ranges of a rewritten segment are read together if at most this many offsets lie between them. */
+const RANGE_DISTANCE_MAX = 64
+
+export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
     readonly machine: Pick<Machine, 'redis' | 'watchQueues'>
     readonly wallNow: () => number
@@ -25,6 +33,7 @@ export class RedisGateway {
   readonly pins = new Pins()
   readonly messagesAt: PartitionReader['readPinned']
   readonly #replica: RedisGatewayOptions['replica']
+  readonly #clock: RedisGatewayOptions['clock']
   readonly #reader: PartitionReader
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
@@ -33,6 +42,7 @@ export class RedisGateway {
 
   constructor(options: RedisGatewayOptions, reader: PartitionReader) {
     this.#replica = options.replica
+    this.#clock = options.clock
     this.#reader = reader
     this.messagesAt = reader.readPinned.bind(reader)
     this.#sealed = new SealedReads(options.segments, reader)
@@ -93,7 +103,7 @@ export class RedisGateway {
     const all: Entry[][] = []
     let taken = 0
     for (let number = 0; number < ranges.length; ) {
-      const { offset, count, id, logRange, segment } = ranges[number]!
+      const { count, id, logRange, segment } = ranges[number]!
       const end = endOfAdjacent(ranges, number)
       const adjacent = ranges.slice(number, end)
       number = end
@@ -103,36 +113,62 @@ export class RedisGateway {
         )
         continue
       }
-      const last = adjacent.at(-1)!
-      const sealed = await this.#sealed.entries(segment as StreamSegment, offset, last.offset + last.count - offset)
-      for (const { message } of sealed) onBytes?.(message!.length)
-      for (const each of adjacent) all.push(sealed.slice(each.offset - offset, each.offset - offset + each.count))
+      const isReversed = adjacent[0]!.offset > adjacent.at(-1)!.offset
+      const sealed = await this.#sealed.entries(segment as StreamSegment, isReversed ? adjacent.reverse() : adjacent)
+      for (const entries of isReversed ? sealed.reverse() : sealed) {
+        for (const { message } of entries) onBytes?.(message!.length)
+        all.push(entries)
+      }
     }
     return all
   }
 
-  async withIds(transaction: RedisTransaction, needs: readonly Need[], attempt: number): Promise<RedisTransaction> {
+  async withIds(
+    transaction: RedisTransaction,
+    needs: readonly Need[],
+    attempt: number,
+    signal: AbortSignal,
+  ): Promise<RedisTransaction> {
     const sealed = new Map(transaction.sealed?.map((each) => [each.streamId, each]))
     for (const need of needs) {
       const { name, streamId } = need
-      const segments = this.#replica.machine.redis.segmentsOf(name, streamId) ?? []
+      if ('gapIndex' in need) {
+        await this.#untilIndexed(need, signal)
+        continue
+      }
+      const partition = this.#replica.machine.redis.partitionOf(name, streamId)
+      if (partition === undefined) continue
+      const segments = [...partition.segments]
       const known = sealed.get(streamId) ?? { streamId, offsets: [], runs: [] }
-      sealed.set(streamId, await this.pins.during(segments, () => this.#sealed.meet(need, segments, known, attempt)))
+      sealed.set(streamId, await this.pins.during(segments, () => this.#sealed.meet(need, partition, known, attempt)))
     }
     return { ...transaction, sealed: [...sealed.values()] }
+  }
+
+  async #untilIndexed({ name, streamId }: Need, signal: AbortSignal): Promise<void> {
+    const deadlineMs = this.#clock.now() + GAP_INDEX_WAIT_MS
+    while (this.#replica.machine.redis.partitionOf(name, streamId)?.unindexed !== undefined) {
+      if (this.#clock.now() >= deadlineMs)
+        throw new MeshError('Overloaded', `'${name}' was compacted, and the leader has not indexed its entries yet`)
+      await pause(this.#clock, GAP_INDEX_POLL_MS, signal)
+      signal.throwIfAborted()
+    }
   }
 }
 
 /**
  * Returns the number after the last range that can be read from a segment together with the range `first`. Keyed
- * messages have a range each. Only ranges with ids are combined, since the others may include transaction markers.
+ * messages have a range each. So do the messages between the gaps of a rewritten segment, which may share a batch.
  */
 function endOfAdjacent(ranges: readonly EntryRange[], first: number): number {
+  const segment = ranges[first]!.segment as StreamSegment | undefined
+  const distanceMax = segment?.messages === undefined ? 0 : RANGE_DISTANCE_MAX
   let end = first + 1
-  for (; end < ranges.length; end++) {
-    const [before, { segment, offset, id }] = [ranges[end - 1]!, ranges[end]!]
-    const isAdjacent = segment !== undefined && segment === before.segment && offset === before.offset + before.count
-    if (!isAdjacent || id === undefined || before.id === undefined) break
+  for (; segment !== undefined && ranges[end]?.segment === segment; end++) {
+    const isReversed = ranges[first + 1]!.offset < ranges[first]!.offset
+    const [low, high] = isReversed ? [ranges[end]!, ranges[end - 1]!] : [ranges[end - 1]!, ranges[end]!]
+    const distance = high.offset - low.offset - low.count
+    if (distance < 0 || distance > distanceMax) break
   }
   return end
 }

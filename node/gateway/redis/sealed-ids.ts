@@ -5,8 +5,8 @@
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
 import type { IdRange, SealedIds } from '../../../wire/redis/operations.ts'
-import type { Entry, Need } from '../../../wire/redis/results.ts'
-import { idAt, type StreamSegment } from '../../machine/index.ts'
+import type { Entry, EntryRange, Need } from '../../../wire/redis/results.ts'
+import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { PartitionReader } from '../queries/partition-reader.ts'
 
@@ -33,6 +33,8 @@ const EXTRA_IDS = 64
 const IDS_MAX = 30_000
 const BYTES_MAX = 2 * limits.returnedBytesMax
 
+type Partition = NonNullable<ReturnType<Machine['redis']['partitionOf']>>
+
 export class SealedReads {
   readonly #segments: () => SegmentReader
   readonly #reader: PartitionReader
@@ -46,13 +48,19 @@ export class SealedReads {
     this.#reader = reader
   }
 
-  async entries(segment: StreamSegment, first: number, count: number): Promise<Entry[]> {
-    const entries: Entry[] = []
-    for await (const range of this.#reader.pinnedRanges(segment, first, first + count)) {
-      const end = range.isMarker ? 0 : Math.min(first + count, range.offset + range.count)
-      for (let offset = Math.max(first, range.offset); offset < end; offset++) {
+  /** Reads the entries of each of these ranges, which must be in ascending order. */
+  async entries(segment: StreamSegment, wanted: readonly EntryRange[]): Promise<Entry[][]> {
+    const entries = wanted.map((): Entry[] => [])
+    const endOf = ({ offset, count }: Pick<EntryRange, 'offset' | 'count'>) => offset + count
+    const [first, last] = [wanted[0]!, wanted.at(-1)!]
+    let number = 0
+    for await (const range of this.#reader.pinnedRanges(segment, first.offset, endOf(last))) {
+      const end = range.isMarker ? 0 : Math.min(endOf(last), endOf(range))
+      for (let offset = Math.max(first.offset, range.offset); offset < end; offset++) {
+        while (offset >= endOf(wanted[number]!)) number++
+        if (offset < wanted[number]!.offset) continue
         const id = idAt(range, offset)
-        entries.push({ id, message: range.messages![offset - range.offset]! })
+        entries[number]!.push({ id, message: range.messages![offset - range.offset]! })
         this.#remember(segment, id, offset)
       }
     }
@@ -64,7 +72,13 @@ export class SealedReads {
    * entry ids, or the ids from a given offset on. Returns `known` with these added. Each further `attempt` doubles the
    * number of ids.
    */
-  async meet(need: Need, segments: readonly StreamSegment[], known: SealedIds, attempt: number): Promise<SealedIds> {
+  async meet(
+    need: Exclude<Need, { gapIndex: true }>,
+    partition: Partition,
+    known: SealedIds,
+    attempt: number,
+  ): Promise<SealedIds> {
+    const [segments, { indexedEnd }] = [[...partition.segments], partition]
     if ('ids' in need) {
       const found = [...(await this.#offsetsOf(segments, need.ids))]
       return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
@@ -73,7 +87,11 @@ export class SealedReads {
     let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
     let bytes = known.runs.reduce((sum, range) => sum + (this.#bytes.get(range) ?? 0), 0)
     const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
-    const end = need.offset + (known.isFull ? EXTRA_IDS : wanted)
+    const count = known.isFull ? EXTRA_IDS : wanted
+    // The machine skips indexed gaps by itself, so they neither count nor need ids.
+    const entriesEnd =
+      need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
+    const end = Math.max(need.offset + count, entriesEnd)
     const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
     for (const segment of segments) {
       if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
@@ -82,7 +100,7 @@ export class SealedReads {
         Math.max(need.offset, segment.first),
         Math.min(end, segment.next),
       )) {
-        if (ranges.has(range.offset)) continue
+        if (ranges.has(range.offset) || (range.isMarker && range.offset + range.count <= indexedEnd)) continue
         const provided: IdRange = [range.offset, range.count, range.isMarker ? '' : idText(idAt(range, range.offset))]
         const size = range.messages!.reduce((sum, { length }) => sum + length, 0)
         ranges.set(range.offset, provided)

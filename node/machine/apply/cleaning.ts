@@ -10,11 +10,18 @@ import {
 } from '../base/segment.ts'
 import { sealOldest } from '../delivery/sealing.ts'
 import { applyRetention } from '../delivery/streams.ts'
-import { CHARGE_ENDS_MAX, MIGRATED_ROWS_MAX, REWRITE_SOURCES_MAX, type RowDetails } from '../entry/cleaner-command.ts'
+import {
+  CHARGE_ENDS_MAX,
+  GAP_LENGTHS_MAX,
+  MIGRATED_ROWS_MAX,
+  REWRITE_SOURCES_MAX,
+  type RowDetails,
+} from '../entry/cleaner-command.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { sealRows } from '../lifecycle/migration.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Stream } from '../state/state.ts'
+import { GapIndex } from '../stream/gap-index.ts'
 
 /** Applies a command to the partition with this number, and returns whether it was valid. */
 type Step = (context: ApplyContext, stream: Stream, number: number, fields: Fields) => boolean
@@ -95,15 +102,33 @@ const lowerCharges: Step = ({ state }, stream, number, { payer, ends, sizes }) =
 const migrateRows: Step = (context, stream, number, { first, rows }) =>
   isCount(first) && isList(rows, isRowDetails, MIGRATED_ROWS_MAX) && sealRows(context, stream, number, first, rows)
 
+const indexGaps: Step = ({ state }, stream, number, { first, lengths }) => {
+  const partition = stream.partitions[number]!
+  const { unindexed, indexedEnd } = partition
+  if (!isCount(first) || !isList(lengths, isCount, GAP_LENGTHS_MAX)) return false
+  state.walked += lengths.length
+  // If retention has passed all rewritten segments meanwhile, nothing is left to index.
+  if (unindexed === undefined) return true
+  const end = lengths.reduce((sum, length) => sum + length, first)
+  if (first < indexedEnd || first > unindexed[0] || end === first || end > unindexed[1]) return false
+  partition.gapIndex ??= new GapIndex()
+  partition.gapIndex.append(first, lengths)
+  return true
+}
+
 export const cleanerCommands = {
   closeSegment: ifCurrent(closeSegment),
   rewriteSegments: ifCurrent(rewriteSegments),
   lowerCharges: ifCurrent(lowerCharges),
   finishCleaning: ifCurrent(finishCleaning),
   migrateRows: ifCurrent(migrateRows),
+  indexGaps: ifCurrent(indexGaps, { isCompacted: false }),
 }
 
-function ifCurrent(step: Step): (context: ApplyContext, fields: Fields) => void {
+function ifCurrent(
+  step: Step,
+  { isCompacted } = { isCompacted: true },
+): (context: ApplyContext, fields: Fields) => void {
   return (context, fields) => {
     // The leader proposes a command again if it has had no effect.
     if (context.commandWork <= 0) return
@@ -112,7 +137,12 @@ function ifCurrent(step: Step): (context: ApplyContext, fields: Fields) => void 
     const stream = isText(fields.stream) ? state.streams.get(fields.stream) : undefined
     if (stream === undefined || stream.id !== fields.streamId || !isCount(partition) || !isCount(nextRevision)) return
     const cleaning = stream.partitions[partition]?.cleaning
-    if (!cleaning?.isActive || cleaning.revision !== revision || !step(context, stream, partition, fields)) return
+    if (
+      cleaning?.isActive !== isCompacted ||
+      cleaning.revision !== revision ||
+      !step(context, stream, partition, fields)
+    )
+      return
     cleaning.revision = nextRevision
     state.walked += applyRetention(state, stream)
     context.markChanged(stream)

@@ -126,6 +126,7 @@ export const Section = {
   cleaning: 85,
   deleteHorizons: 86,
   partitionWriters: 87,
+  gapBlocks: 88,
   /** The offsets of open and aborted transactions. */
   transactionSpans: 112,
   producerTimers: 113,

@@ -149,7 +149,10 @@ export function missedIn(group: StreamGroup, number: number): number {
  */
 export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
   const partition = stream.partitions[number]!
-  return partition.messagesBetween(first, end) - cursor.countSkipped(number, first, end, partition.erased)
+  return (
+    partition.messagesBetween(first, end) -
+    cursor.countSkipped(number, first, end, partition.erased, partition.gapIndex)
+  )
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {

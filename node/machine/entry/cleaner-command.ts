@@ -6,6 +6,8 @@ export const REWRITE_SOURCES_MAX = 64
 export const MIGRATED_ROWS_MAX = 8_192
 /** The most spans of charges that one command lowers. */
 export const CHARGE_ENDS_MAX = 4_096
+/** The most lengths of gaps and of ranges of messages that one command indexes. */
+export const GAP_LENGTHS_MAX = 16_384
 
 /** What a row does not know about its message. Without `hasKey`, the key of the row is the topic. */
 export type RowDetails = readonly [
@@ -52,6 +54,11 @@ export type CleanerStep =
       readonly expiredTo: number
       readonly tombstonesEnd: number
     }
+  /**
+   * Extends the gap index of a partition that is no longer compacted, from the offset `first` on. `lengths` alternates
+   * between a gap and the messages after it.
+   */
+  | { readonly type: 'indexGaps'; readonly first: number; readonly lengths: readonly number[] }
   /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
 

@@ -23,10 +23,10 @@ export function readyIn({ backlog, group }: Queue): number {
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
-    const { next, deleted } = partition
+    const { next, deleted, gapIndex } = partition
     const skipped =
       offsets === cursor.offsets
-        ? cursor.countSkipped(number, offset, next, deleted)
+        ? cursor.countSkipped(number, offset, next, deleted, gapIndex)
         : cursor.countRemoved(number, offset, next, deleted)
     return Math.max(0, partition.countFrom(offset) - skipped)
   })

@@ -7,10 +7,10 @@ import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import type { StreamSegment } from '../base/segment.ts'
 import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
 import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
+import type { Partition } from '../stream/partition.ts'
 import { needsOf } from './checks/needs.ts'
 import { nextPopped } from './checks/taken-elements.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
@@ -20,6 +20,8 @@ import { othersOf } from './commands/streams.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
 import { changeNothing, readTransactions } from './transactions.ts'
+
+type RedisPartition = Readonly<Pick<Partition, 'segments' | 'unindexed' | 'indexedEnd' | 'countFrom' | 'offsetLeaving'>>
 
 export class RedisView {
   readonly #state: State
@@ -83,8 +85,6 @@ export class RedisView {
       return this.#state.queues.get(name)!.group === undefined ? 'an exclusive queue' : "the queue of a stream's group"
     }
     if (stream.kind === 'compacted') return 'a compacted stream'
-    const { isSparse, cleaning } = stream.partitions[0]!
-    if (isSparse) return `a stream that still has compacted messages below the offset ${cleaning!.rewrittenTo}`
     return stream.compacted === undefined
       ? `a stream with ${stream.partitions.length} partitions`
       : "a store or a stream with the retention 'latest'"
@@ -94,10 +94,10 @@ export class RedisView {
     return needsOf(this.#state, transaction)
   }
 
-  /** Returns the stream's segments, or undefined if the stream with this id has been deleted. */
-  segmentsOf(name: string, streamId: number): readonly StreamSegment[] | undefined {
+  /** Returns the stream's partition, or undefined if the stream with this id has been deleted. */
+  partitionOf(name: string, streamId: number): RedisPartition | undefined {
     const stream = this.#state.streams.get(name)
-    return stream?.id === streamId ? [...stream.partitions[0]!.segments] : undefined
+    return stream?.id === streamId ? stream.partitions[0] : undefined
   }
 
   poppable(name: string): number {

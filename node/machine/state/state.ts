@@ -699,11 +699,6 @@ export class Stream {
     return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
   }
 
-  /** Whether compaction removes, or has removed, messages in the middle of the first partition. */
-  get isSparse(): boolean {
-    return this.kind === 'compacted' || this.kind === 'store' || this.partitions[0]!.isSparse
-  }
-
   /** The rows of the first partition of a store, or of a compacted stream before machine version 6. */
   get compacted(): CompactedMessages | undefined {
     return this.partitions[0]?.compacted
@@ -746,6 +741,7 @@ export function setCompacted({ rules }: State, stream: Stream, isCompacted: bool
       partition.cleaning ??= new CleaningState()
       partition.cleaning.isActive = isCompacted
       partition.cleaning.compactedFrom = partition.next
+      partition.gapIndex = undefined
       // Redis cannot read the partition, so its ids are no longer tracked.
       partition.confirmedIds = undefined
     } else if (isCompacted) partition.compacted ??= Object.assign(new CompactedMessages(), { first: partition.first })

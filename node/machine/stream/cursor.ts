@@ -2,6 +2,7 @@
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
 import type { DelayedRange } from './delayed-ranges.ts'
+import type { GapIndex } from './gap-index.ts'
 import { isInSpans, type OffsetSet } from './spans.ts'
 import { UnmatchedOffsets } from './unmatched.ts'
 
@@ -45,10 +46,19 @@ export class Cursor {
 
   /**
    * Counts the messages from the offset `first` on and below `end` that the group is known to skip, because they were
-   * removed from it or do not match. Those in `deleted` do not count, since the stream's own counts leave them out.
+   * removed from it or do not match. Those in `deleted` or `gaps` do not count, since the stream's own counts leave
+   * them out.
    */
-  countSkipped(partition: number, first: number, end: number, deleted: OffsetSet | undefined): number {
-    return this.countRemoved(partition, first, end, deleted) + this.unmatched.count(partition, first, end, deleted)
+  countSkipped(
+    partition: number,
+    first: number,
+    end: number,
+    deleted: OffsetSet | undefined,
+    gaps: GapIndex | undefined,
+  ): number {
+    return (
+      this.countRemoved(partition, first, end, deleted) + this.unmatched.count(partition, first, end, deleted, gaps)
+    )
   }
 
   /** Like `countSkipped`, but counts only the messages that were removed from the group. */

@@ -15,6 +15,7 @@ import type { CleaningState } from './cleaning.ts'
 import type { CompactedMessages, CompactedRow } from './compacted.ts'
 import { ConfirmedIds, higherId } from './confirmed-ids.ts'
 import { idAt } from './envelope.ts'
+import type { GapIndex } from './gap-index.ts'
 import type { OffsetList } from './offset-list.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { isMarker, type LoggedRange, Tail } from './tail.ts'
@@ -44,6 +45,8 @@ export class Partition {
   compacted: CompactedMessages | undefined
   /** Set from machine version 6 on if the stream is compacted, or has been. */
   cleaning: CleaningState | undefined
+  /** Set if the stream is no longer compacted, once the leader has begun to index its rewritten segments. */
+  gapIndex: GapIndex | undefined
   /** The rows from before machine version 6 that are not sealed yet. A placeholder among the segments stands for them. */
   unmigrated: OffsetList<CompactedRow> | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
@@ -131,7 +134,8 @@ export class Partition {
   countFrom(offset: number): number {
     const from = Math.max(offset, this.#oldestOffset)
     if (from >= this.next) return 0
-    return this.next - from - (this.deleted?.countFrom(from) ?? 0) - (this.#transactions?.unconfirmedFrom(from) ?? 0)
+    const removed = (this.deleted?.countFrom(from) ?? 0) + (this.gapIndex?.countFrom(from) ?? 0)
+    return this.next - from - removed - (this.#transactions?.unconfirmedFrom(Math.max(from, this.indexedEnd)) ?? 0)
   }
 
   /**
@@ -140,7 +144,7 @@ export class Partition {
    * lies among them, and otherwise exact.
    */
   lengthFrom(offset: number): number {
-    const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first)) ?? 0
+    const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first, this.indexedEnd)) ?? 0
     return Math.max(0, this.countFrom(offset) - forgotten)
   }
 
@@ -149,15 +153,27 @@ export class Partition {
     const between = (first: number, end: number) =>
       Math.max(0, this.lengthFrom(first) - this.lengthFrom(Math.min(end, this.stable)))
     let length = between(this.#first, this.next)
-    for (const { first, next, messages } of this.isSparse ? this.#segments : []) {
+    for (const { first, next, messages } of this.#hasUnknownGaps ? this.#segments : []) {
       if (messages !== undefined) length -= Math.max(0, between(first, next) - messages)
     }
     return Math.max(0, length)
   }
 
-  /** Whether the cleaner may have removed messages after `first`. The state does not know their offsets. */
-  get isSparse(): boolean {
-    return this.#first < (this.cleaning?.rewrittenTo ?? 0)
+  /** Whether the cleaner may have removed messages after `first` whose offsets the state does not know. */
+  get #hasUnknownGaps(): boolean {
+    return Math.max(this.#first, this.indexedEnd) < (this.cleaning?.rewrittenTo ?? 0)
+  }
+
+  /** Below this offset, `gapIndex` also has the transaction markers and the aborted messages. */
+  get indexedEnd(): number {
+    return this.gapIndex?.end ?? 0
+  }
+
+  /** The offsets that the leader must add to `gapIndex` now. Those from an open transaction on follow when it ends. */
+  get unindexed(): Span | undefined {
+    if (this.cleaning?.isActive !== false) return undefined
+    const [first, end] = [Math.max(this.#first, this.indexedEnd), Math.min(this.cleaning.rewrittenTo, this.stable)]
+    return first < end ? [first, end] : undefined
   }
 
   /** Counts the confirmed messages that were ever stored below `offset`, including those that retention has removed. */
@@ -184,12 +200,15 @@ export class Partition {
 
   /**
    * Counts the messages from the offset `first` up to, but excluding, `end`. Deleted messages do not count, nor do
-   * Kafka's transaction markers and aborted messages, as far as their offsets are still known.
+   * Kafka's transaction markers, and aborted and cleaned messages, as far as their offsets are still known.
    */
   messagesBetween(first: number, end: number): number {
     if (end <= first) return 0
-    const countIn = (set: OffsetSet | undefined) => (set === undefined ? 0 : set.countFrom(first) - set.countFrom(end))
-    return end - first - countIn(this.#transactions?.gaps) - countIn(this.erased)
+    const countIn = (set: OffsetSet | GapIndex | undefined, from = first, to = end) =>
+      set === undefined || to <= from ? 0 : set.countBelow(to) - set.countBelow(from)
+    const [gaps, index] = [this.#transactions?.gaps, this.gapIndex]
+    const inBoth = index === undefined ? 0 : countIn(gaps, Math.max(first, index.first), Math.min(end, index.end))
+    return Math.max(0, end - first - countIn(gaps) - countIn(index) + inBoth - countIn(this.erased))
   }
 
   recordErased(first: number, end: number): void {
@@ -494,6 +513,7 @@ export class Partition {
     this.#dropRangesBelow(first)
     this.forgetAborted(first)
     this.charges?.releaseBelow(first)
+    this.gapIndex?.forgetBelow(first)
     const { erased } = this
     const excess = erased === undefined ? 0 : spanAfter(erased.spans, first) - ERASED_SPANS_KEPT
     if (excess > 0) erased!.pass(erased!.spans[excess - 1]![0])

@@ -38,16 +38,23 @@ export class UnmatchedOffsets {
     this.#spans += known.offsets.spans.length
   }
 
-  /** Counts the unmatched offsets from `first` on and below `end`, without those that are in `except` too. */
-  count(partition: number, first: number, end: number, except?: OffsetSet): number {
+  /** Counts the unmatched offsets from `first` on and below `end`, without those that are in one of `others` too. */
+  count(
+    partition: number,
+    first: number,
+    end: number,
+    ...others: (Pick<OffsetSet, 'countBelow'> | undefined)[]
+  ): number {
     const offsets = this.partitions.get(partition)?.offsets
     if (offsets === undefined || end <= first) return 0
     let count = offsets.countBelow(end) - offsets.countBelow(first)
-    if (except === undefined) return count
     const { spans } = offsets
-    for (let i = spanAfter(spans, first); i < spans.length && spans[i]![0] < end; i++) {
-      const [from, to] = spans[i]!
-      count -= except.countBelow(Math.min(to, end)) - except.countBelow(Math.max(from, first))
+    for (const other of others) {
+      if (other === undefined) continue
+      for (let i = spanAfter(spans, first); i < spans.length && spans[i]![0] < end; i++) {
+        const [from, to] = spans[i]!
+        count -= other.countBelow(Math.min(to, end)) - other.countBelow(Math.max(from, first))
+      }
     }
     return count
   }

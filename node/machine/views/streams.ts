@@ -75,6 +75,10 @@ export class StreamsView extends View {
   readonly cleaning = this.#byName((stream, number: number) =>
     stream.partitions[number]?.cleaning?.isActive ? new CleaningView(this.state, stream, number) : undefined,
   )
+  /** Like `cleaning`, but also for a stream that is no longer compacted. */
+  readonly everCleaned = this.#byName((stream, number: number) =>
+    stream.partitions[number]?.cleaning ? new CleaningView(this.state, stream, number) : undefined,
+  )
   readonly extraCopyBytes = this.query(extraCopyBytes)
   readonly planCopies = this.query(planCopies)
   /** All streams, sorted by name. */
@@ -108,13 +112,16 @@ export class StreamsView extends View {
     for (const stream of this.state.streams.values()) yield streamCountsOf(stream)
   }
 
-  /** The partitions of compacted streams that have dirty messages or tombstones. They may change while they are listed. */
+  /**
+   * The partitions of compacted streams that have dirty messages or tombstones, and those whose gaps must be indexed.
+   * They may change while they are listed.
+   */
   *cleanable(): IterableIterator<CleaningView> {
     for (const stream of this.state.streams.values()) {
-      if (stream.kind !== 'compacted') continue
-      for (const [number, { cleaning, first, next }] of stream.partitions.entries()) {
-        if (!cleaning?.isActive || first === next) continue
-        if (cleaning.cleanedTo < next || cleaning.horizons.length > 0)
+      if (stream.partitions[0]!.cleaning === undefined) continue
+      for (const [number, { cleaning, first, next, unindexed }] of stream.partitions.entries()) {
+        if (cleaning === undefined || first === next) continue
+        if (cleaning.isActive ? cleaning.cleanedTo < next || cleaning.horizons.length > 0 : unindexed !== undefined)
           yield new CleaningView(this.state, stream, number)
       }
     }

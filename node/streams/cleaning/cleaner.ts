@@ -15,6 +15,7 @@ import {
   type StreamsView,
 } from '../../machine/index.ts'
 import type { SealSource } from '../seal-pages.ts'
+import { gapIndexSteps } from './gap-scan.ts'
 import { migrationSteps } from './migration.ts'
 import { Pass } from './pass.ts'
 import type { SegmentSource } from './rewrite-pages.ts'
@@ -41,7 +42,7 @@ export interface CleanerOptions extends SegmentSource, Pick<SealSource, 'entries
   readonly random: () => number
   readonly logger: Pick<Logger, 'warn'>
   readonly group: number
-  readonly machine: { readonly streams: Pick<StreamsView, 'cleanable' | 'cleaning'> }
+  readonly machine: { readonly streams: Pick<StreamsView, 'cleanable' | 'everCleaned'> }
   /** The present machine time. That of the state stands still while the cluster is idle. */
   readonly timeMs: () => number
   /** Resolves when this node has written the segment. */
@@ -106,7 +107,8 @@ export class Cleaner {
     for (const view of machine.streams.cleanable()) {
       if (view.stream.config !== config)
         [config, settings] = [view.stream.config, cleanerSettingsOf(view.stream.config)]
-      const due = view.partition.unmigrated === undefined ? dueWork(view, settings, timeMs()) : undefined
+      const isScheduled = view.cleaning.isActive && view.partition.unmigrated === undefined
+      const due = isScheduled ? dueWork(view, settings, timeMs()) : undefined
       if (due === undefined || (due.pass ?? due.closeAt) !== undefined) {
         const key = `${view.stream.id} ${view.number}`
         const attempt = this.#attempt(view, this.#stepsOf(view, due, signal), this.#failures.get(key), signal)
@@ -129,13 +131,14 @@ export class Cleaner {
     if (!signal.aborted) this.#failures = failures
   }
 
-  /** Yields the commands for the work that is due, or without that for the partition's migration. */
+  /** Yields the commands for the work that is due, or without that for the partition's gap index or migration. */
   async *#stepsOf(
     view: CleaningView,
     due: ReturnType<typeof dueWork> | undefined,
     signal: AbortSignal,
   ): AsyncGenerator<CleanerStep> {
     const { clock, entries, reader } = this.#options
+    if (!view.cleaning.isActive) return yield* gapIndexSteps({ clock, reader }, view)
     if (due === undefined) return yield* migrationSteps(view, entries)
     if (due.closeAt !== undefined) yield { type: 'closeSegment', end: due.closeAt }
     if (due.pass === undefined) return
@@ -217,9 +220,9 @@ export class Cleaner {
     )
   }
 
-  /** Returns undefined if the stream was deleted, or is no longer compacted. */
+  /** Returns undefined if the stream was deleted. */
   #revisionOf({ stream, number }: CleaningView): number | undefined {
-    const current = this.#options.machine.streams.cleaning(stream.name, number)
+    const current = this.#options.machine.streams.everCleaned(stream.name, number)
     return current?.stream === stream ? current.cleaning.revision : undefined
   }
 }

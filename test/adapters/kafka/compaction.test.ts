@@ -113,10 +113,67 @@ it('A topic that gains compaction keeps its records without a key, and has group
     for (const { key = '-' } of await sdk.queue(group.name).receive({ max: 9, waitMs: 1_000 })) keys.push(key)
   expect(keys.sort().join('')).toBe('----ab')
   expect(await alter(PROMPT)).toBe(Code.invalidConfig)
-  await expect(redisAt(mesh()).xlen(topic)).rejects.toThrow(/WRONGTYPE.*below the offset 7/)
+  expect(await redisAt(mesh()).xlen(topic)).toBe(6)
   await write('e')
   await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset: 7 }] }] })
   expect(await redisAt(mesh()).xlen(topic)).toBe(1)
+})
+
+/** A topic that has lost compaction. Its gaps are short and long, and fill several blocks of the index. */
+async function formerlyCompacted() {
+  const made = await setUp(PROMPT)
+  const { kafka, topic, alter, untilOffsets } = made
+  const isKept = (offset: number) => offset === 5_999 || (offset < 4_500 && [1, 3, 4].includes(offset % 7))
+  const records = Array.from({ length: 6_000 }, (_, i) => ({ key: `${isKept(i) ? i : 5_999}`, value: `${i}` }))
+  for (let i = 0; i < records.length; i += 1_000)
+    await kafka.produce(topic, records.slice(i, i + 1_000), i > 0 ? GZIP : {})
+  const kept = [...records.keys()].filter(isKept)
+  await untilOffsets(kept)
+  expect(await alter({})).toBe(0)
+  return { ...made, kept }
+}
+
+it('Redis reads, counts, deletes and trims only the remaining records of a topic that has lost compaction', async () => {
+  const { topic, kept } = await formerlyCompacted()
+  const redis = redisAt(mesh())
+  expect(await redis.xtrim(topic, 'MAXLEN', 1_900)).toBe(kept.length - 1_900)
+  const entries = await redis.xrange(topic, '-', '+')
+  const ids = entries.map(([id]) => id)
+  expect(entries.map(([, fields]) => Number(fields.at(-1)))).toEqual(kept.slice(-1_900))
+  expect(await redis.xrevrange(topic, '+', '-', 'COUNT', 9)).toEqual(entries.slice(-9).reverse())
+  const cleaned = ids.at(-1)!.replace(/\d+$/, '5998')
+  expect(await redis.xread('STREAMS', topic, cleaned)).toEqual([[topic, entries.slice(-1)]])
+  expect([await redis.xdel(topic, cleaned, ids[20]!), await redis.xlen(topic)]).toEqual([1, 1_899])
+  entries.splice(20, 1)
+
+  await redis.xgroup('CREATE', topic, 'g', ids[9]!)
+  const lag = async () => ((await redis.xinfo('GROUPS', topic)) as unknown[][])[0]!.at(-1)
+  const take = (count: number) => redis.xreadgroup('GROUP', 'g', 'c', 'COUNT', count, 'STREAMS', topic, '>')
+  expect([await lag(), await take(1_800), await lag()]).toEqual([1_889, [[topic, entries.slice(10, 1_810)]], 89])
+  expect([await take(100), await lag()]).toEqual([[[topic, entries.slice(1_810)]], 0])
+  const claimed = [entries[40]!, entries[45]!, entries[42]!]
+  expect(await redis.xclaim(topic, 'g', 'd', 0, ...claimed.map(([id]) => id), cleaned, 'FORCE')).toEqual(claimed)
+  expect(await redis.xtrim(topic, 'MINID', ids[1_000]!)).toBe(999)
+  const added = await redis.xadd(topic, 'MAXLEN', 3, '*', 'a', 'b')
+  expect(await redis.xrange(topic, '-', '+')).toEqual([...entries.slice(-2), [added, ['a', 'b']]])
+})
+
+it('The lag and the missed messages of a group leave out the cleaned offsets of a topic that has lost compaction', async () => {
+  const { kafka, sdk, topic, kept } = await formerlyCompacted()
+  const [all, late, filtered] = ['all', 'late', 'filtered'].map((name) => sdk.stream(topic).group(name))
+  await all!.declare()
+  await late!.declare({ start: { offset: kept.at(-500)! } })
+  await filtered!.declare({ match: ['other'] })
+  await sdk.stream(topic).bind('other')
+  await sdk.publish('other', 1)
+  const stats = () =>
+    Promise.all([all!, late!, filtered!].map(async ({ name }) => (await sdk.queue(name).stats()).group))
+  await expect.poll(stats, { timeout: 120_000 }).toMatchObject([{ lag: kept.length + 1 }, { lag: 501 }, { lag: 1 }])
+  const { length } = await sdk.queue(late!.name).receive({ max: 7, waitMs: 20_000 })
+  expect((await stats())[1]).toMatchObject({ lag: 501 - length })
+  const partitions = [{ partitionIndex: 0, offset: kept.at(-1)! }]
+  await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions }] })
+  expect((await stats())[0]).toMatchObject({ lag: 2, missed: kept.length - 1 })
 })
 
 it('Statistics count the keys with a value, and a topic without one is empty', async () => {

@@ -1,10 +1,11 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
  * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
- * and a message that counts toward a quota.
+ * a message that counts toward a quota, and a stream that is no longer compacted.
  */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
+import type { CleanerStep } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type Restart, restart } from '../random/restarts.ts'
@@ -19,6 +20,7 @@ export const SHARING_SECTIONS = [
   Section.retentionGrace,
   Section.partitionCharges,
   Section.partitionWriters,
+  Section.gapBlocks,
 ]
 
 const commands: ControlCommand[] = [
@@ -36,6 +38,7 @@ const commands: ControlCommand[] = [
   { type: 'setUser', user: 'payer', rights: { publish: ['#'] }, quotas: { diskBytes: 1000 } },
   { type: 'declareStream', stream: 'charged', retention: {}, bind: ['charged'] },
   { type: 'declareStream', stream: 'charged.keys', retention: {}, bind: ['charged'], compacted: true },
+  { type: 'declareStream', stream: 'cleaned', retention: {}, bind: ['charged'], compacted: true },
 ]
 
 export function withSharing(checkpoint: Restart): Restart {
@@ -80,6 +83,28 @@ export function withSharing(checkpoint: Restart): Restart {
       frames.map((frame) => encodeFrame(frame)),
     ),
   )
+  const apply = (frame: TestFrame) =>
+    machine.apply(machine.appliedIndex + 1, 1, entryOf(machine.timeMs, [encodeFrame(frame)]))
+  const view = machine.streams.cleaning('cleaned', 0)
+  if (view !== undefined) {
+    const target = { stream: 'cleaned', streamId: view.stream.id, partition: 0, nextRevision: 0 }
+    const clean = (step: CleanerStep) =>
+      apply({ kind: 'node', command: { ...step, ...target, revision: view.cleaning.revision } })
+    clean({ type: 'closeSegment', end: 1 })
+    const sources = view.partition.segments.map(({ name }) => name)
+    const size = { recordBytes: 62, bytes: 0, expansionBytes: 0, messages: 0 }
+    clean({ type: 'rewriteSegments', sources, removals: [''], first: 0, completeFrom: 0, ...size })
+    const command = {
+      type: 'configureStream',
+      stream: 'cleaned',
+      retention: {},
+      compacted: false,
+      config: '',
+      formerConfig: '',
+    } as const
+    apply({ kind: 'control', ...stamp, sequence: commands.length + 7, command })
+    clean({ type: 'indexGaps', first: 0, lengths: [1] })
+  }
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read
 }

@@ -103,15 +103,17 @@ it('A restart during a migration changes neither the times of the tail nor the r
   expect((await fetch()).map(({ offset }) => offset)).toEqual([1, 2, 3, 4])
 })
 
-it.each([
-  ['ab', undefined],
-  ['aa', 'a stream that still has compacted messages below the offset 2'],
-])('Redis can use a topic that loses compaction unless the cleaner has rewritten it: %s', async (letters, refusal) => {
-  const { world, write, clean, configure } = compactedTopic()
-  write(rowsOf(letters))
+it('The gaps of a topic that loses compaction are indexed up to the limit, and further after a trim', async () => {
+  const { world, client, write, clean, configure } = compactedTopic(PROMPT, { gapBlocksMax: 12 })
+  const needs = () => world.machine.redis.needsOf({ operations: [{ type: 'trim', name: 'c', length: 1 }] })
+  write(rowsOf('abcdefghijklm'.replace(/./g, '$&$&')))
   await clean()
   configure({}, false)
-  expect(world.machine.redis.whyUnusable('c')).toBe(refusal)
+  await expect(clean(2)).rejects.toMatchObject({ code: 'LimitExceeded' })
+  expect(needs()).toMatchObject([{ gapIndex: true }])
+  client.control({ type: 'trimStream', stream: 'c', partition: 0, offset: 22 })
+  expect([await clean(2), needs()]).toEqual([['indexGaps'], []])
+  expect(world.machine.redis.describe('c')).toMatchObject({ kind: 'stream', length: 2 })
 })
 
 it('A migrated topic expires its old records on time', async () => {

@@ -98,6 +98,25 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
     })
     for (const type of done) seen.add(type)
   }
+  async function compareCountsWithoutCompaction(): Promise<void> {
+    if (topic.configure(configs, false) !== 'ok') return
+    await clean()
+    topic.configure(configs, false)
+    await topic.clean()
+    const rows = await topic.fetch()
+    const { first, stable } = offsets()
+    const starts = Array.from({ length: stable - first }, (_, i) => first + i)
+    const partition = machine.inspect(({ streams }) => streams.get('c')!.partitions[0]!)
+    expectEqual(
+      starts.map((at) => [
+        partition.countFrom(at) - partition.countFrom(stable),
+        partition.messagesBetween(at, stable),
+      ]),
+      starts.map((at) => Array(2).fill(rows.filter(({ offset }) => offset >= at).length)),
+    )
+    expectEqual(machine.redis.describe('c').length, rows.length)
+    topic.configure(configs, random.chance(0.7))
+  }
   async function compareSnapshots(): Promise<void> {
     expectEqual(await topic.snapshot(), valuesOf(expected()))
     let left = 2
@@ -128,6 +147,7 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
     change()
     if (random.chance(0.4)) await clean()
     if (random.chance(0.3)) await compare()
+    if (random.chance(0.15)) await compareCountsWithoutCompaction()
     if (random.chance(0.1) && machine.streams.metadata('c')!.isCompacted) await compareSnapshots()
   }
   endTransaction()
@@ -156,5 +176,12 @@ it('A compacted topic keeps the last value of each key and all that its configs 
     fc.asyncProperty(fc.noBias(fc.nat()), (seed) => run(new Chooser(seed), seen)),
     { numRuns: runs(100), endOnFailure: true },
   )
-  expect([...seen].sort()).toEqual(['closeSegment', 'finishCleaning', 'lowerCharges', 'migrateRows', 'rewriteSegments'])
+  expect([...seen].sort()).toEqual([
+    'closeSegment',
+    'finishCleaning',
+    'indexGaps',
+    'lowerCharges',
+    'migrateRows',
+    'rewriteSegments',
+  ])
 }, 600_000)

@@ -10,6 +10,7 @@ import type { CleanerStep, CleaningView, Effect } from '../../../node/machine/in
 import { ByteWriter } from '../../../node/record-batches/bytes.ts'
 import { writeMessage } from '../../../node/record-batches/message.ts'
 import { BodyReader, type EntrySource } from '../../../node/replica/body-reader.ts'
+import { gapIndexSteps } from '../../../node/streams/cleaning/gap-scan.ts'
 import { migrationSteps } from '../../../node/streams/cleaning/migration.ts'
 import { Pass } from '../../../node/streams/cleaning/pass.ts'
 import { cleanerSettingsOf, dueWork } from '../../../node/streams/cleaning/schedule.ts'
@@ -49,7 +50,7 @@ class Restarting extends Replicas {
 
 export function compactedTopic(
   configs: Record<string, string> = PROMPT,
-  { version = MACHINE_VERSION, nodes = 1, hasTwin = true, countBytesMax = 2 ** 20 } = {},
+  { version = MACHINE_VERSION, nodes = 1, hasTwin = true, countBytesMax = 2 ** 20, gapBlocksMax = 1_000 } = {},
 ) {
   const world = new (hasTwin ? Restarting : Replicas)({ version, nodes })
   const { machine } = world
@@ -78,6 +79,11 @@ export function compactedTopic(
   const offsets = () => machine.streams.partition('c', 0)!.offsets
 
   async function* stepsOf(view: CleaningView, most: number): AsyncGenerator<CleanerStep> {
+    if (!view.cleaning.isActive)
+      return yield* gapIndexSteps({ clock, reader: options.segments() }, view, {
+        lengthsMax: most,
+        blocksMax: gapBlocksMax,
+      })
     if (view.partition.unmigrated !== undefined) return yield* migrationSteps(view, entries, most)
     const { closeAt, pass } = dueWork(view, cleanerSettingsOf(view.stream.config), world.timeMs)
     if (closeAt !== undefined) yield { type: 'closeSegment', end: closeAt }

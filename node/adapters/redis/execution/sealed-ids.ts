@@ -40,7 +40,7 @@ export async function withSealedIds(
       break
     }
     if (round > 0) signal.throwIfAborted()
-    transaction = await redis.withIds(transaction, needs, attempt + round)
+    transaction = await redis.withIds(transaction, needs, attempt + round, signal)
     needs = view.needsOf(transaction)
   }
   return transaction

@@ -4,6 +4,7 @@ import { keepKeys, setCompacted } from '../../state/state.ts'
 import { ensureValueCharges } from '../../state/usage/streams.ts'
 import { CleaningState } from '../../stream/cleaning.ts'
 import { rowOf } from '../../stream/compacted.ts'
+import { GapIndex } from '../../stream/gap-index.ts'
 import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { map } from '../capture-steps.ts'
@@ -164,6 +165,21 @@ export const streamKeySections = {
       ),
     restore({ session, payer, end, ...at }) {
       present(partitionAt(at).cleaning, 'compacted partition').writers.set(session, { payer, end })
+    },
+  }),
+  gapBlocks: table({
+    columns: { stream: streamByName, ...allOf(['partition', 'first', 'end', 'countBefore'], integer), lengths: text },
+    rows: ({ state }) =>
+      inPartitions(state, ({ gapIndex }, at) => gapIndex && map(gapIndex.blocks, (each) => ({ ...each, ...at }))),
+    restore({ first, end, countBefore, lengths, ...at }) {
+      const partition = partitionAt(at)
+      const isInOrder = partition.indexedEnd <= first && first <= end && end <= partition.tail.first
+      ensure(
+        isInOrder && (partition.gapIndex !== undefined || first <= partition.first),
+        'gaps do not fit their partition',
+      )
+      partition.gapIndex ??= new GapIndex()
+      partition.gapIndex.blocks.push({ first, end, countBefore, lengths })
     },
   }),
 } satisfies Sections

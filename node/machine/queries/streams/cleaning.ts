@@ -12,7 +12,7 @@ import { identityOf } from './streams.ts'
 /** A user is close to the quota `diskBytes` when less than this share of its usage is left. */
 const QUOTA_ROOM_SHARE = 1 / 4
 
-type Readable = 'first' | 'bytes' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated'
+type Readable = 'first' | 'bytes' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated' | 'unindexed'
 
 /** The view follows later changes of the partition, until a checkpoint replaces the state. */
 export class CleaningView {
@@ -47,6 +47,14 @@ export class CleaningView {
     const { abortedSpans } = this.#stream.partitions[this.number]!
     const all = this.#state.streamTotals
     return 2 * all.abortedSpans >= limits.abortedBatchesMax && abortedSpans * all.partitions >= all.abortedSpans / 2
+  }
+
+  /** The number of blocks in the gap indexes of all partitions. */
+  get allGapBlocks(): number {
+    let count = 0
+    for (const { partitions } of this.#state.streams.values())
+      for (const { gapIndex } of partitions) count += gapIndex?.blocks.length ?? 0
+    return count
   }
 
   /** The least room in the quota `diskBytes` among the payers who are close to that quota. Undefined if none is. */

@@ -5,13 +5,16 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
-import type { Operation, RedisTransaction, SealedIds } from '../../../../wire/redis/operations.ts'
+import type { Operation, OperationType, RedisTransaction, SealedIds } from '../../../../wire/redis/operations.ts'
 import type { Need } from '../../../../wire/redis/results.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { ByteBudget, Entries } from '../commands/entries.ts'
 import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
 import { groupsOf } from '../state/redis.ts'
+
+/** The operations that count or find entries, and so must know which offsets the cleaner has left without one. */
+const USES_GAP_INDEX = new Set<OperationType>(['describe', 'inspect', 'range', 'take', 'claim', 'trim', 'erase'])
 
 export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {
   if (state.streamTotals.segments === 0) return []
@@ -21,6 +24,8 @@ export function needsOf(state: State, { operations, sealed = [] }: RedisTransact
     const stream = state.streams.get(name)
     if (stream === undefined || stream.partitions[0]!.segments.length === 0 || objectKindOf(state, name) !== 'stream')
       continue
+    if (stream.partitions[0]!.unindexed !== undefined && USES_GAP_INDEX.has(operation.type))
+      return [{ name, streamId: stream.id, gapIndex: true }]
     if (!streams.has(stream)) streams.set(stream, new StreamNeeds(state, stream, sealed))
     streams.get(stream)!.add(operation)
   }

@@ -116,6 +116,7 @@ export class Entries {
     const { partition } = this
     const { first, stable, tail } = partition
     if (offset < first || offset >= stable || partition.isSkipped(offset)) return false
+    if (partition.gapIndex?.spanAround(offset).isGap) return false
     return offset < tail.first || !isMarker(tail.range(tail.numberAt(offset)))
   }
 
@@ -146,7 +147,8 @@ export class Entries {
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
-      if (entryRange === undefined) skipsLeft--
+      // Indexed gaps alternate with other ranges, which bound their number.
+      if (entryRange === undefined) skipsLeft -= Number(!range.isIndexedGap)
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))
         left -= count
@@ -165,8 +167,13 @@ export class Entries {
   #rangeAt(at: number, needsIds: boolean): OffsetRange | undefined {
     const { partition } = this
     const { tail } = partition
-    const [first, end] = partition.alikeAround(at)
+    let [first, end] = partition.alikeAround(at)
     if (partition.isSkipped(at)) return { first, end, size: 0 }
+    if (partition.gapIndex !== undefined) {
+      const { span, isGap } = partition.gapIndex.spanAround(at)
+      if (isGap) return { first: span[0], end: span[1], size: 0, isIndexedGap: true }
+      ;[first, end] = [Math.max(first, span[0]), Math.min(end, span[1])]
+    }
     const within = (from: number, count: number) => ({ first: Math.max(first, from), end: Math.min(end, from + count) })
     if (at >= tail.first) {
       const range = tail.range(tail.numberAt(at))
@@ -182,7 +189,7 @@ export class Entries {
     }
     const segment = partition.segmentAt(at)!
     const whole = within(segment.first, segment.next - segment.first)
-    const size = decodedBytesOf(segment) / (segment.next - segment.first)
+    const size = decodedBytesOf(segment) / (segment.messages || segment.next - segment.first)
     if (!needsIds) return { ...whole, size, entryRange: (offset, count) => ({ offset, count, id: undefined, segment }) }
     const provided = this.#sealed?.runs ?? []
     const [from = 0, length = 0, id = ''] =
@@ -203,6 +210,7 @@ interface OffsetRange {
   readonly end: number
   /** The average size of the range's entries. */
   readonly size: number
+  readonly isIndexedGap?: boolean
   /**
    * Describes `count` of these entries, from `offset` on, for an operation's result. Undefined if readers skip them.
    */

@@ -63,7 +63,8 @@ export function kindOf(state: State, name: string): KeyKind {
 export function objectKindOf(state: State, name: string): KeyKind {
   if (name === VALUE_STORE) return 'other'
   const stream = state.streams.get(name)
-  if (stream !== undefined) return stream.partitions.length === 1 && !stream.isSparse ? 'stream' : 'other'
+  if (stream?.kind === 'compacted' || stream?.kind === 'store') return 'other'
+  if (stream !== undefined) return stream.partitions.length === 1 ? 'stream' : 'other'
   const queue = state.queues.get(name)
   if (queue === undefined || isIdleList(state, queue)) return 'none'
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'

@@ -12,7 +12,7 @@ import { existingKeyState, NO_FORGOTTEN_GAPS } from '../state/key-state.ts'
 import { keyStateOf } from './key-names.ts'
 
 export function hasForgottenGapsFrom(partition: Partition, offset: number): boolean {
-  return partition.gapSpans > 0 && offset < partition.transactions.forgotten.end
+  return partition.gapSpans > 0 && Math.max(offset, partition.indexedEnd) < partition.transactions.forgotten.end
 }
 
 /**

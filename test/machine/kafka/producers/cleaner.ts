@@ -13,30 +13,36 @@ export function drawCleanerFrames(random: Chooser, machine: Machine): TestFrame[
   const sources = partition.segments.slice(random.below(2)).slice(0, 1 + random.below(3))
   const end = Math.min(cleaning.closedTo, partition.stable)
   const [{ payer, ends } = { payer: '', ends: [] }] = view.charges
-  const step = random.pick<CleanerStep>([
-    { type: 'closeSegment', end: partition.stable },
-    {
-      type: 'rewriteSegments',
-      sources: sources.map(({ name }) => name),
-      removals: sources.map(() => ''),
-      first: Math.max(partition.first, sources[0]?.first ?? 0),
-      ...{
-        completeFrom: 0,
-        recordBytes: 5_000,
-        bytes: random.below(4_000),
-        expansionBytes: random.oneOf(0, 9),
-        messages: 1,
-      },
-    },
-    {
-      type: 'finishCleaning',
-      end,
-      expiredTo: random.oneOf(0, cleaning.cleanedTo),
-      tombstonesEnd: random.oneOf(0, end, end),
-    },
-    { type: 'lowerCharges', payer, ends: [...ends], sizes: ends.map((each) => 40 * (each % 3)) },
-    { type: 'migrateRows', first: partition.first, rows: [] },
-  ])
+  const first = partition.unindexed?.[0]
+  const indexing: CleanerStep = { type: 'indexGaps', first: first ?? 0, lengths: random.pick([[1], [0, 1], [1, 1, 1]]) }
+  const step =
+    first !== undefined && random.chance(0.8)
+      ? indexing
+      : random.pick<CleanerStep>([
+          indexing,
+          { type: 'closeSegment', end: partition.stable },
+          {
+            type: 'rewriteSegments',
+            sources: sources.map(({ name }) => name),
+            removals: sources.map(() => ''),
+            first: Math.max(partition.first, sources[0]?.first ?? 0),
+            ...{
+              completeFrom: 0,
+              recordBytes: 5_000,
+              bytes: random.below(4_000),
+              expansionBytes: random.oneOf(0, 9),
+              messages: 1,
+            },
+          },
+          {
+            type: 'finishCleaning',
+            end,
+            expiredTo: random.oneOf(0, cleaning.cleanedTo),
+            tombstonesEnd: random.oneOf(0, end, end),
+          },
+          { type: 'lowerCharges', payer, ends: [...ends], sizes: ends.map((each) => 40 * (each % 3)) },
+          { type: 'migrateRows', first: partition.first, rows: [] },
+        ])
   const target = { stream: stream.name, streamId: stream.id, partition: view.number }
   const command = { ...step, ...target, revision: cleaning.revision, nextRevision: random.below(1_000) }
   const damage = random.chance(0.15) && {
