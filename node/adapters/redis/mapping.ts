@@ -7,6 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
+import { bodyOffsetOf } from '../../../wire/message/raw-message.ts'
 import {
   argumentAt,
   binaryTag,
@@ -74,10 +75,12 @@ export function stringOf(message: Uint8Array): Uint8Array {
  * Values that are neither text nor bytes become JSON.
  */
 export function hashOf(message: Uint8Array): Fields | undefined {
+  // A link adds a property to the entries that it copies.
+  const at = message[0] === 0 ? 1 : bodyOffsetOf(message)
   // The SDK writes its objects with the tag map16, which `messageOfFields` never uses.
-  const isMap = typeAt(message, 1) === Token.map && message[1] !== Tag.map16
-  const isOwn = message[0] === 0 && (isMap || message[1] === Tag.array32)
-  const own = isOwn && readStrings(message, headerEnd(message, 1), (isMap ? 2 : 1) * argumentAt(message, 1))
+  const isMap = typeAt(message, at) === Token.map && message[at] !== Tag.map16
+  const isOwn = isMap || message[at] === Tag.array32
+  const own = isOwn && readStrings(message, headerEnd(message, at), (isMap ? 2 : 1) * argumentAt(message, at))
   if (own && own.length > 0 && own.length % 2 === 0) return own
   try {
     const body = decodeBody(decodeMessage(message).body)
