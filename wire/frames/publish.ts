@@ -384,6 +384,10 @@ export class PublishFrame {
     return this.#attributes?.keyOf(i)
   }
 
+  partitionIn(stream: string, i: number): number | undefined {
+    return this.#attributes?.partitionIn(stream, i)
+  }
+
   priorityOf(i: number): number | undefined {
     return this.#attributes?.priorityOf(i)
   }

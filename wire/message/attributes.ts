@@ -48,6 +48,11 @@ export interface MessageAttributes {
    * encoded by `keyWriteOf` (wire/model/stream.ts).
    */
   readonly keyWrite?: number | undefined
+  /**
+   * With `stream`: the partition of that stream, modulo the number of its partitions, in place of the one that the key
+   * chooses. Since machine version 6.
+   */
+  readonly partition?: number | undefined
 }
 
 /** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
@@ -79,6 +84,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   dedupMs: { max: limits.dedupMsMax, machineVersion: 4 },
   stream: { max: limits.nameBytesMax, isText: true, machineVersion: 5 },
   keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
+  partition: { max: 2 ** 31 - 1, machineVersion: 6 },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -132,6 +138,7 @@ export class AttributeWriter {
     if (dedupMs !== undefined) this.#put(message, indexes.dedupMs, dedupMs + 1)
     if (stream !== undefined) this.#put(message, indexes.stream, this.#numberOf(stream))
     if (keyWrite !== undefined) this.#put(message, indexes.keyWrite, keyWrite + 1)
+    if (attributes.partition !== undefined) this.#put(message, indexes.partition, attributes.partition + 1)
   }
 
   #put(message: number, index: number, value: number): void {
@@ -268,6 +275,7 @@ export class AttributeReader {
       dedupMs: this.#numberIn(dedupMs, message),
       stream: this.#frequentTextIn(stream, message),
       keyWrite: this.#numberIn(keyWrite, message),
+      partition: this.#numberIn(this.#columns.partition, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 
@@ -290,6 +298,14 @@ export class AttributeReader {
 
   keyOf(message: number): string | undefined {
     return this.#frequentTextIn(this.#columns.key, message)
+  }
+
+  /** The partition that the message names in this stream, if any. */
+  partitionIn(stream: string, message: number): number | undefined {
+    const partition = this.#numberIn(this.#columns.partition, message)
+    return partition !== undefined && this.#frequentTextIn(this.#columns.stream, message) === stream
+      ? partition
+      : undefined
   }
 
   priorityOf(message: number): number | undefined {

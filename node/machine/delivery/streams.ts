@@ -35,8 +35,12 @@ export function capacityInStreams(state: State, streams: readonly Stream[]): num
 }
 
 /** Returns the number of the partition that message `i` goes to. */
-export function partitionFor({ partitions }: Stream, published: PublishFrame, i: number): number {
-  return partitions.length === 1 ? 0 : partitionOf(published.keyOf(i), published.session, partitions.length)
+export function partitionFor({ name, partitions }: Stream, published: PublishFrame, i: number): number {
+  if (partitions.length === 1) return 0
+  const named = published.partitionIn(name, i)
+  return named !== undefined
+    ? named % partitions.length
+    : partitionOf(published.keyOf(i), published.session, partitions.length)
 }
 
 /** When delayed messages are due, and by which clock. */

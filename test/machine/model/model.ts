@@ -427,7 +427,7 @@ export class Model extends ModelState {
       if (place) this.keep(session, to, { sequence, result: place })
       this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
       const stream = this.streamNamed(attributes.stream)
-      if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes.key, i)
+      if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes, i)
       this.storeInStreams(session.id, topic, this.frame * 2 ** 20 + i, attributes, length)
       const { dedupId, dedupMs = 0 } = attributes
       if (dedupId === undefined || isOwn || !this.retainsId(topic, attributes)) return
@@ -444,10 +444,10 @@ export class Model extends ModelState {
     session: ModelSession,
     to: Attachment,
     stream: ModelStream,
-    key: string | undefined,
+    attributes: MessageAttributes,
     i: number,
   ): void {
-    const partition = partitionOf(stream, key, session.id)
+    const partition = partitionOf(stream, attributes, session.id)
     const { receipt } = this
     const isContinued = receipt?.stream === stream && receipt.last === i - 1 && receipt.result.partition === partition
     const offset = stream.partitions[partition]!.messages.length

@@ -221,7 +221,12 @@ export function rejectionOfAppend(
   return (delayMs ?? deliverAtMs) === undefined ? undefined : rejected('Validation')
 }
 
-export function partitionOf({ partitions }: ModelStream, key: string | undefined, session: number): number {
+export function partitionOf(
+  { name, partitions }: ModelStream,
+  { key, stream, partition }: MessageAttributes,
+  session: number,
+): number {
+  if (stream === name && partition !== undefined) return partition % partitions.length
   return positiveMurmur2(key ?? `${session}`) % partitions.length
 }
 
@@ -238,14 +243,14 @@ export function storeIn(
   message: LoggedMessage,
   attributes: MessageAttributes,
 ): void {
-  const { key, delayMs, deliverAtMs = 0, keyWrite = 0, ttlMs = Infinity } = attributes
+  const { delayMs, deliverAtMs = 0, keyWrite = 0, ttlMs = Infinity } = attributes
   if (isStore(stream) && attributes.stream === stream.name) {
     const last = lastsOf(stream).get(keyIn(stream, message.envelope)!)
     const kept = keyWrite % 4 === UPDATE ? last : undefined
     const more = { expiresMs: kept?.expiresMs ?? model.timeMs + ttlMs, isTombstone: keyWrite % 4 === DELETE }
     return append(model, stream, stream.partitions[0]!, { ...message, ...more, isNeedless: more.isTombstone && !last })
   }
-  const partition = stream.partitions[partitionOf(stream, key, session)]!
+  const partition = stream.partitions[partitionOf(stream, attributes, session)]!
   if (delayMs !== undefined) stream.delayed.push({ message, partition, clock: 'timeMs', atMs: model.timeMs + delayMs })
   else if (deliverAtMs > model.clockMs) stream.delayed.push({ message, partition, clock: 'clockMs', atMs: deliverAtMs })
   else append(model, stream, partition, message)

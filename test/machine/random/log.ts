@@ -9,6 +9,7 @@ import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { omissions } from '../../../wire/model/job.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { fc } from '../../support/property.ts'
@@ -23,7 +24,7 @@ import { drawScan, feedFrame } from './groups.ts'
 import { latestBoot } from './opening.ts'
 import { redeliveryFrame } from './redelivery.ts'
 import { fireFrame } from './schedules.ts'
-import { drawAttributes } from './settings.ts'
+import { attributeValues, drawAttributes } from './settings.ts'
 import { drawKeyWrite, streamOf } from './streams.ts'
 import { USERS } from './users.ts'
 
@@ -161,7 +162,12 @@ function publishFrame(draw: Draw): TestFrame {
   }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
   const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')
-  const published = { ...stamp(draw), topics, sizes, protocol, attributes }
+  // The drawn sizes decide which messages name a partition.
+  const withPartition = (each: MessageAttributes, i: number): MessageAttributes => {
+    const partition = attributeValues.partition[(session.lastSequence + i) % attributeValues.partition.length]
+    return model.machineVersion >= 6 && stream !== undefined && sizes[i]! > 100 ? { ...each, partition } : each
+  }
+  const published = { ...stamp(draw), topics, sizes, protocol, attributes: attributes.map(withPartition) }
   if (random.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.
   const isTransaction = isNew && published.sequence > session.lastSequence && random.chance(0.2)

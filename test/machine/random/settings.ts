@@ -105,12 +105,20 @@ export const attributeValues: Values<MessageAttributes> = {
   dedupMs: [50, 2000],
   stream: STREAMS,
   keyWrite: [0, 1, 3, 4, 8],
+  partition: [0, 1, 2, 7],
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
   const attributes: Record<string, unknown> = {}
   for (let left = random.oneOf(0, 1, 1, 1, 2, 2, 3); left > 0; left--) {
-    const name = random.rowOf(attributeValues, { key: 3, priority: 2, dedupMs: 0.2, stream: 0.05, keyWrite: 0.05 })
+    const name = random.rowOf(attributeValues, {
+      key: 3,
+      priority: 2,
+      dedupMs: 0.2,
+      stream: 0.05,
+      keyWrite: 0.05,
+      partition: 0,
+    })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }
   if (attributes.dedupId !== undefined) attributes.dedupMs ??= random.pick(attributeValues.dedupMs)
