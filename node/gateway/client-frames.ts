@@ -89,6 +89,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(messages !== undefined && { messages: readRefs(messages) }),
     ...(withBodies === true && { withBodies }),
     ...(typeof countWaitMs === 'number' && countWaitMs >= 0 && { countWaitMs }),
+    ...(isCount(fields.terms) && { terms: fields.terms }),
     ...(fields.unread === true && { unread: true }),
     ...(fields.isRepeated === true && { isRepeated: true }),
     // The fields of a schedule's `rule` are checked by the query `nextRuns`, which answers with a Validation error.
@@ -130,6 +131,7 @@ function readCursor(value: unknown): StreamCursor {
     ...(isCount(keyEnd) && { keyEnd }),
     ...(isList(snapshotAt) && { snapshotAt }),
     ...(isList(deletionsFrom) && { deletionsFrom }),
+    ...((value as StreamCursor).keepsTombstones === true && { keepsTombstones: true }),
   }
 }
 

@@ -10,6 +10,7 @@ import type { Definitions } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
+import { recordEntry, type TermSpan } from '../../wire/model/term-history.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { applyFrame } from './apply/frame.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
@@ -77,7 +78,7 @@ export class Machine {
    * Applies the entry at `index`, which must be above all earlier indexes. No content makes it throw: an entry that
    * does not decode has no effect, and a frame that does not decode is rejected alone. `data` is not retained.
    */
-  apply(index: number, _term: number, data: Uint8Array): Effect[] {
+  apply(index: number, term: number, data: Uint8Array): Effect[] {
     const state = this.#state
     if (index <= state.appliedIndex) throw new InvariantError(`entry ${index} after entry ${state.appliedIndex}`)
     state.appliedIndex = index
@@ -86,6 +87,8 @@ export class Machine {
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
+    // The entries of `leaveCluster` are in no log, and have the term 0.
+    if (state.rules.recordsTerms && term > 0) recordEntry(state.terms, term, index, state.wallMs)
     const context = new ApplyContext(state, index)
     context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
@@ -159,6 +162,11 @@ export class Machine {
 
   get appliedIndex(): number {
     return this.#state.appliedIndex
+  }
+
+  /** Copies the last terms, oldest first. `count` must be at least 1. */
+  lastTerms(count: number): TermSpan[] {
+    return this.#state.terms.slice(-count).map((span) => ({ ...span }))
   }
 
   get totals(): Readonly<Totals> {

@@ -231,6 +231,8 @@ export interface Query {
    * count them. The default and the maximum are three seconds.
    */
   readonly countWaitMs?: number
+  /** For `stream`: how many of the cluster's last terms the answer includes. */
+  readonly terms?: number
   /**
    * For `locate`: searches the messages that the group `name` has not read from its stream yet. For `find`: searches
    * the unread messages of all groups of the stream `name`.

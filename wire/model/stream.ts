@@ -7,6 +7,7 @@ import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { streamNameProblem } from './names.ts'
 import type { PolicyStats } from './policies/policy.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
+import type { TermSpan } from './term-history.ts'
 
 /** The machine version that introduced streams. */
 export const STREAMS_VERSION = 5
@@ -139,6 +140,8 @@ export interface StreamInfo {
   readonly oldestMs?: number
   /** Only if the query has `timeMs`: for each partition, the first offset that was stored at that time or later. */
   readonly offsetsAtTime?: readonly number[]
+  /** Only if the query has `terms`: the last terms of the cluster, oldest first. */
+  readonly terms?: readonly TermSpan[]
 }
 
 /** The offsets at which a stream group begins to read, when it is created or moved. */
@@ -265,6 +268,8 @@ export interface StreamCursor {
   readonly snapshotAt?: readonly number[]
   /** Only in a compacted stream: the offset in each partition below which the reader needs no tombstones. */
   readonly deletionsFrom?: readonly number[]
+  /** Only in a compacted stream: tombstones are read as they are stored, and not as messages without bytes. */
+  readonly keepsTombstones?: boolean
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }

@@ -285,7 +285,9 @@ export class Queries implements QueryHandler {
       case 'storeValue':
         return checked(() => this.streams.storedValue(name, query.key ?? ''))
       case 'stream':
-        return query.timeMs === undefined ? undefined : checked(() => this.streams.infoAt(name, query.timeMs))
+        return query.timeMs === undefined
+          ? undefined
+          : checked(async () => this.#withTerms(await this.streams.infoAt(name, query.timeMs), query))
       case 'job':
       case 'jobs':
         return checked(() => this.#jobReads.read(query, outcome))
@@ -379,6 +381,10 @@ export class Queries implements QueryHandler {
     return Promise.all(rows.map((row) => keyCounts.counted(row, countWaitMs))).then(wrap)
   }
 
+  #withTerms(info: StreamInfo, { terms }: Query): StreamInfo {
+    return terms ? { ...info, terms: this.#replica.machine.lastTerms(terms) } : info
+  }
+
   #valueOf(session: ClientSession, query: Query): unknown {
     const { what, name = '', max = 1, exchange, headers } = query
     const permissions = this.#permissionsFor(session, query)
@@ -426,7 +432,7 @@ export class Queries implements QueryHandler {
       case 'stream': {
         const stream = machine.streams.info(name)
         if (stream === undefined) throw noSuchStreamError(name)
-        return this.#withKeyCounts([stream], query, ([counted]) => counted)
+        return this.#withKeyCounts([stream], query, ([counted]) => this.#withTerms(counted!, query))
       }
       case 'storeKeys':
         return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)

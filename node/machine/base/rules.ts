@@ -228,6 +228,8 @@ const firstVersions = {
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
   hasStoredBatches: 6,
+  /** The state lists the recent Raft terms, by which links detect a rollback (ADR 54). */
+  recordsTerms: 6,
   /** Compacted streams keep their messages in segments, which a cleaner rewrites (ADR 50). */
   cleansSegments: 6,
   /** Streams get dead letters, and `deadLetter` may name a stream. */

@@ -2,6 +2,7 @@
 
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
+import { TERMS_KEPT_MAX } from '../../../wire/model/term-history.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
 import { map } from './capture-steps.ts'
 import { integer, oneOf, text } from './columns.ts'
@@ -11,7 +12,7 @@ import { type Sections, table } from './table.ts'
 
 export const machineSections = {
   /**
-   * The section with the versions, clocks and totals. It is encoded by hand and not with `table`, since the machine
+   * The section with versions, clocks, totals and terms. It is encoded by hand and not with `table`, since the machine
    * version in its only row determines which columns follow.
    */
   machine: {
@@ -20,6 +21,8 @@ export const machineSections = {
       const clocks = rules.hasClock ? [timeMs, wallMs, clockMs] : [timeMs, wallMs]
       const row = [CHECKPOINT_VERSION, machineVersion, group, ...clocks, appliedIndex]
       for (const name of totalNames(state)) row.push(totals[name])
+      if (rules.recordsTerms) row.push(state.terms.length)
+      for (const { term, firstMs, lastMs, lastIndex } of state.terms) row.push(term, firstMs, lastMs, lastIndex)
       const write = (out: ChunkWriter) => {
         for (const number of row) out.number(number)
         out.count(TABLE_WORK)
@@ -43,6 +46,16 @@ export const machineSections = {
       state.clockMs = state.rules.hasClock ? from.number() : state.wallMs
       state.appliedIndex = from.integer()
       for (const name of totalNames(state)) state.totals[name] = from.integer()
+      const terms = state.rules.recordsTerms ? from.integer() : 0
+      ensure(terms <= TERMS_KEPT_MAX, 'there are too many terms')
+      for (let i = 0; i < terms; i++) {
+        state.terms.push({
+          term: from.integer(),
+          firstMs: from.number(),
+          lastMs: from.number(),
+          lastIndex: from.integer(),
+        })
+      }
     },
   },
   /**

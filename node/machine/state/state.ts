@@ -18,6 +18,7 @@ import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import type { TermSpan } from '../../../wire/model/term-history.ts'
 import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
@@ -892,6 +893,8 @@ export class State {
    */
   clockMs = 0
   appliedIndex = 0
+  /** The recent terms, oldest first. */
+  readonly terms: TermSpan[] = []
   /** Latest boot of each node. */
   readonly boots = new Map<string, BootState>()
   readonly sessions = new Map<number, Session>()

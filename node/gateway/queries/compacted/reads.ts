@@ -52,7 +52,7 @@ export class CompactedReads {
         const { key = '', isTombstone } = keyOfMessage(view, offset, stored, stored.message)
         if (window !== undefined && (isTombstone || window.replaced.has(offset - window.first))) continue
         if (cursor.key === undefined ? !key.startsWith(cursor.prefix ?? '') : key !== cursor.key) continue
-        messages.push(isTombstone ? { ...stored, message: NO_BYTES } : stored)
+        messages.push(isTombstone && !cursor.keepsTombstones ? { ...stored, message: NO_BYTES } : stored)
         const last = ranges.at(-1)
         if (last !== undefined && last[1] + last[2] === offset)
           ranges[ranges.length - 1] = [partition, last[1], last[2] + 1]

@@ -1,0 +1,41 @@
+/**
+ * The recent Raft terms of a cluster (ADR 54). A cluster that is started from an older copy of its data begins a new
+ * term at the point of that copy. So the terms tell whether a cluster still has what a reader has seen earlier.
+ */
+
+export const TERMS_KEPT_MAX = 1_024
+
+/** The entries that the machine has applied in one term. */
+export interface TermSpan {
+  readonly term: number
+  /** The wall-clock time of the first entry. It identifies the term, since a rollback reuses the numbers of terms. */
+  readonly firstMs: number
+  /** The latest wall-clock time of an entry. */
+  lastMs: number
+  lastIndex: number
+}
+
+/** A point in the log of a cluster. */
+export type LogPoint = readonly [termFirstMs: number, index: number]
+
+export function recordEntry(terms: TermSpan[], term: number, index: number, wallMs: number): void {
+  const last = terms.at(-1)
+  if (last?.term === term) {
+    last.lastIndex = index
+    last.lastMs = Math.max(last.lastMs, wallMs)
+  } else if (terms.push({ term, firstMs: wallMs, lastMs: wallMs, lastIndex: index }) > TERMS_KEPT_MAX) terms.shift()
+}
+
+export function endOfLog(terms: readonly TermSpan[]): LogPoint {
+  const { firstMs, lastIndex } = terms.at(-1)!
+  return [firstMs, lastIndex]
+}
+
+export function includesPoint(terms: readonly TermSpan[], [termFirstMs, index]: LogPoint): boolean {
+  return terms.some(({ firstMs, lastIndex }) => firstMs === termFirstMs && index <= lastIndex)
+}
+
+/** Whether the term is older than those that are kept. */
+export function isForgotten(terms: readonly TermSpan[], termFirstMs: number): boolean {
+  return terms.length === TERMS_KEPT_MAX && termFirstMs < terms[0]!.firstMs
+}
