@@ -111,6 +111,15 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * The settings of the client, for the runner of a link.
+   *
+   * @internal
+   */
+  static settingsOf(client: Client): Settings {
+    return client.#settings
+  }
+
+  /**
    * Resolves when a session is attached. Rejects after `connectTimeoutMs`, when aborted, or when no retry can help.
    *
    * @internal

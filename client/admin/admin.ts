@@ -5,6 +5,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
 import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
+import { LINKS_STORE, type LinkStats } from '../../wire/model/link.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
@@ -24,12 +25,14 @@ import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
+import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
 import { importDefinitions } from './import-definitions.ts'
 import { listLimits, setLimit } from './limits.ts'
+import { afterSkip, LinkRecords } from './links.ts'
 import {
   type ConnectionPage,
   type ConnectionPageOptions,
@@ -209,6 +212,28 @@ export class Admin {
     const signal = options?.signal
     await this.#untilInForce(ROUTE_VERSION, "'route'", signal)
     return (await this.#session.requests.query('route', query, { signal })) as TopicRoute
+  }
+
+  /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
+  async links(options?: CallOptions): Promise<LinkStats[]> {
+    return await this.#linkRecords(options).list(this.#session.clock.wallMs())
+  }
+
+  /**
+   * Makes a stopped link give up the message that this cluster refuses, or the messages that its source has removed.
+   * Rejects with `Precondition` if the link has not stopped for one of these reasons.
+   */
+  async skipLink(name: string, options?: CallOptions): Promise<void> {
+    await this.#linkRecords(options).change(name, (record) => afterSkip(name, record))
+  }
+
+  /** Ends the runners of a link, and removes it from lists and metrics. If it is run again, it continues at its position. */
+  async removeLink(name: string, options?: CallOptions): Promise<void> {
+    await this.#linkRecords(options).change(name, (record) => ({ ...record, isRemoved: true }))
+  }
+
+  #linkRecords(options: CallOptions | undefined): LinkRecords {
+    return new LinkRecords(new Store(LINKS_STORE, this.#session, this.#settings), signalOf(options))
   }
 
   /** Lists the streams that the user may see, in the order of their names. */

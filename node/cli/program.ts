@@ -37,6 +37,7 @@ import { addDlqCommands } from './queues/dlq.ts'
 import { addExchangeCommands } from './queues/exchange.ts'
 import { addGroupCommands } from './queues/group.ts'
 import { addJobCommands } from './queues/job.ts'
+import { addLinkCommands } from './queues/link.ts'
 import { addMessageCommands } from './queues/message.ts'
 import { addPolicyCommands } from './queues/policy.ts'
 import { addQueueCommands } from './queues/queue.ts'
@@ -81,6 +82,7 @@ function createProgram(): Command {
   addStreamCommands(program)
   addGroupCommands(program)
   addStoreCommands(program)
+  addLinkCommands(program)
   addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)

@@ -17,6 +17,8 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   /** The name of the context to use: a cluster's addresses and credentials that `meshmq context save` has stored. */
   readonly context?: string
   readonly server?: readonly string[]
+  /** The source of a link has its own variables, so that it never gets the credentials of the destination. */
+  readonly isLinkSource?: boolean
 }
 
 /** The default addresses of `meshmq dev`. */
@@ -127,6 +129,8 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
     Client.sessionOf(client).machineVersion.failsFast = true
     return client
   } catch (error) {
+    if (options.isLinkSource && error instanceof MeshError && error.code === 'Unauthorized')
+      throw new MeshError(error.code, `at the source: ${error.message}; see --from-context and MESHMQ_FROM_TOKEN`)
     throw stop.aborted ? stop.reason : withAdvice(error, options)
   }
 }
@@ -148,7 +152,9 @@ export function withAdvice(error: unknown, options: SessionOptions): unknown {
     ? `the context '${context.name}'`
     : options.server === undefined
       ? 'MESHMQ_SERVERS'
-      : '--server'
+      : options.isLinkSource
+        ? '--from'
+        : '--server'
   const advice = `check that the cluster runs and that ${source} names its nodes`
   return new MeshError(error.code, `${error.message}; ${advice}`, { outcome })
 }
@@ -175,15 +181,24 @@ export function serversOf(options: SessionOptions): readonly string[] {
   return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers
 }
 
+function variableName({ isLinkSource }: SessionOptions, name: string): string {
+  return `MESHMQ_${isLinkSource ? 'FROM_' : ''}${name}`
+}
+
+function variable(options: SessionOptions, name: string): string | undefined {
+  return process.env[variableName(options, name)]
+}
+
 /** Returns the servers of `--server` or of MESHMQ_SERVERS, or undefined if neither names any. */
-function namedServers({ server }: SessionOptions): readonly string[] | undefined {
+function namedServers({ server, isLinkSource }: SessionOptions): readonly string[] | undefined {
+  if (isLinkSource) return server
   return server ?? splitServers('MESHMQ_SERVERS', process.env.MESHMQ_SERVERS)
 }
 
 /** The URLs of `--server`. `host:port` means wss:// if anything asks for TLS, so that no password is sent in the clear. */
 function urlsOf(servers: readonly string[], options: SessionOptions): string[] {
   const context = contextFor(options)
-  const { tlsCa, tlsCert, tlsServername } = { tlsCa: process.env.MESHMQ_TLS_CA || undefined, ...context, ...options }
+  const { tlsCa, tlsCert, tlsServername } = { tlsCa: variable(options, 'TLS_CA') || undefined, ...context, ...options }
   const hasTlsOption = [tlsCa, tlsCert, tlsServername].some((value) => value !== undefined)
   const isSecure = hasTlsOption || [...servers, ...(context?.servers ?? [])].some((server) => /^wss:/i.test(server))
   return servers.map((server) => withScheme(server, isSecure))
@@ -204,11 +219,12 @@ function contextFor(options: SessionOptions): (SavedContext & { readonly name: s
 /** Returns the credentials and TLS settings of the command. Throws MeshError Validation. */
 export async function callerOf(options: SessionOptions): Promise<AdminCaller> {
   const context = contextFor(options)
-  const { MESHMQ_TOKEN: token, MESHMQ_USER: user, MESHMQ_TLS_CA: tlsCa } = process.env
+  const [token, user, tlsCa] = ['TOKEN', 'USER', 'TLS_CA'].map((name) => variable(options, name))
+  const password = variableName(options, 'PASSWORD')
   const login =
-    (await loginOf(options, '--token')) ??
-    (await loginOf({ ...(token && { token }), ...(user && { user }) }, 'MESHMQ_TOKEN')) ??
-    (await loginOf(context ?? {}, 'the token of the context'))
+    (await loginOf(options, '--token', password)) ??
+    (await loginOf({ ...(token && { token }), ...(user && { user }) }, variableName(options, 'TOKEN'), password)) ??
+    (await loginOf(context ?? {}, 'the token of the context', password))
   return { ...login, tls: tlsOf({ ...context, ...(tlsCa && { tlsCa }), ...options }) }
 }
 
@@ -219,14 +235,15 @@ export async function callerOf(options: SessionOptions): Promise<AdminCaller> {
 async function loginOf(
   { token, tokenFile, user, passwordFile }: SessionOptions,
   source: string,
+  passwordVariable: string,
 ): Promise<Omit<AdminCaller, 'tls'> | undefined> {
   if (token !== undefined) return { token: readToken(source, token) }
   if (tokenFile !== undefined) return { token: readToken(tokenFile, readOptionFile('--token-file', tokenFile)) }
   if (user === undefined) return undefined
   const given =
-    passwordFile === undefined ? process.env.MESHMQ_PASSWORD : readOptionFile('--password-file', passwordFile)
+    passwordFile === undefined ? process.env[passwordVariable] : readOptionFile('--password-file', passwordFile)
   if (given === undefined && !process.stdin.isTTY) {
-    throw new MeshError('Validation', `the user '${user}' needs a password: --password-file or MESHMQ_PASSWORD`)
+    throw new MeshError('Validation', `the user '${user}' needs a password: --password-file or ${passwordVariable}`)
   }
   const password = given?.replace(/\r?\n$/, '') ?? (await promptHidden(`Password of ${user}: `))
   return { user, password }

@@ -1,6 +1,8 @@
 /** The permission that each query of a client needs, and which part of the answer its user may see. */
+
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
+import { LINKS_STORE } from '../../../wire/model/link.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
 import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
@@ -86,6 +88,8 @@ export class QueryPermissions {
       case 'readStream':
       case 'storeValue':
       case 'storeKeys':
+        // The records of links are statistics.
+        if (name === LINKS_STORE && session.may('observe')) return
         return session.require('read stream', name)
       case 'policies':
         if (!session.may('policymaker')) session.require('observe')

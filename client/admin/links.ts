@@ -1,0 +1,93 @@
+/** Reads and changes the records of links at their destination. */
+import { MeshError } from '../../wire/errors.ts'
+import {
+  isLinkRecord,
+  LINKS_MAX,
+  LINKS_STORE,
+  type LinkRecord,
+  type LinkStats,
+  linkStatsOf,
+} from '../../wire/model/link.ts'
+import { checkText } from '../../wire/model/name-checks.ts'
+import { defined } from '../base/options.ts'
+import type { Store, StoreEntry } from '../stream/store.ts'
+
+/** How often a change is tried while a runner keeps writing the record. */
+const CHANGE_TRIES_MAX = 1_000
+
+export class LinkRecords {
+  readonly #store: Store<unknown>
+  readonly #options: { readonly signal: AbortSignal | undefined }
+
+  constructor(store: Store<unknown>, signal: AbortSignal | undefined) {
+    this.#store = store
+    this.#options = { signal }
+  }
+
+  async get(name: string): Promise<StoreEntry<LinkRecord> | undefined> {
+    const entry = await this.#store.get(checkText('name', name), this.#options).catch(ignoreNotFound)
+    if (entry === undefined || isLinkRecord(entry.value)) return entry as StoreEntry<LinkRecord> | undefined
+    throw new MeshError('Precondition', `the key '${name}' of '${LINKS_STORE}' is not a link that this release knows`)
+  }
+
+  async set(name: string, record: LinkRecord, ifRevision: number | null): Promise<number> {
+    return (await this.#store.set(name, defined(record), { ...this.#options, ifRevision })).revision
+  }
+
+  /** Writes the record of a new or removed link, unless another link copies the same messages. */
+  async add(name: string, record: LinkRecord, ifRevision: number | null): Promise<void> {
+    const others = (await this.#entries()).filter(([key]) => key !== name)
+    if (others.length >= LINKS_MAX)
+      throw new MeshError('LimitExceeded', `'${LINKS_STORE}' has ${LINKS_MAX} links already`)
+    for (const [other, { value }] of others) {
+      if (isLinkRecord(value) && !value.isRemoved && value.source === record.source && value.into === record.into)
+        throw new MeshError('Precondition', `the link '${other}' copies this stream into '${record.into}' already`)
+    }
+    if ((await this.#store.stats(this.#options).catch(ignoreNotFound)) === undefined)
+      await this.#store.declare({}, this.#options)
+    await this.set(name, record, ifRevision)
+  }
+
+  async list(nowMs: number): Promise<LinkStats[]> {
+    const entries = await this.#entries()
+    return entries.flatMap(([name, { value, timestamp }]) => linkStatsOf(name, value, timestamp.getTime(), nowMs) ?? [])
+  }
+
+  /** Replaces the record of an existing link. */
+  async change(name: string, update: (record: LinkRecord) => LinkRecord | Promise<LinkRecord>): Promise<void> {
+    for (let tries = 1; ; tries++) {
+      const entry = await this.get(name)
+      if (entry === undefined || entry.value.isRemoved) throw new MeshError('NotFound', `there is no link '${name}'`)
+      try {
+        await this.set(name, await update(entry.value), entry.revision)
+        return
+      } catch (error) {
+        if ((error as MeshError).code !== 'Conflict' || tries === CHANGE_TRIES_MAX) throw error
+      }
+    }
+  }
+
+  async #entries(): Promise<(readonly [string, StoreEntry<unknown>])[]> {
+    const names = (await this.#store.keys('', this.#options).catch(ignoreNotFound)) ?? []
+    const entries: (readonly [string, StoreEntry<unknown>])[] = []
+    for (const name of names.slice(0, LINKS_MAX)) {
+      const entry = await this.#store.get(name, this.#options)
+      if (entry !== undefined) entries.push([name, entry])
+    }
+    return entries
+  }
+}
+
+/** Returns the record of a link that passes over the messages at which it has stopped. */
+export function afterSkip(name: string, { problem, afterRefused, ...record }: LinkRecord): LinkRecord {
+  if (problem?.kind === 'gap') return { ...record, skipsGaps: true }
+  if (afterRefused !== undefined) return { ...record, offsets: afterRefused, skipped: record.skipped + 1 }
+  throw new MeshError(
+    'Precondition',
+    `the link '${name}' has nothing to skip: ${problem?.message ?? 'it has not stopped'}`,
+  )
+}
+
+function ignoreNotFound(error: MeshError): undefined {
+  if (error.code !== 'NotFound') throw error
+}

@@ -1,0 +1,77 @@
+/** Clusters with a stream `s`, and runners of links between them. All are closed after their test. */
+import { appendFileSync } from 'node:fs'
+import path from 'node:path'
+import { expect } from 'vitest'
+import { type Client, type LinkOptions, runLink, type StreamMessage, type StreamOptions } from '../../client/index.ts'
+import { restoreNode } from '../../node/index.ts'
+import { type MeshNodeOptions, TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { realDiskFolder } from '../support/place.ts'
+
+export interface Cell {
+  readonly mesh: TestMesh
+  readonly client: Client
+}
+
+export const PATIENTLY = { timeout: 60_000 }
+
+export async function cellOf(mesh: TestMesh): Promise<Cell> {
+  return { mesh, client: await mesh.clientOf(mesh.urls, { logger: false }) }
+}
+
+export async function startCell(
+  stream: Partial<StreamOptions> = {},
+  options: MeshNodeOptions = {},
+  nodes = 1,
+): Promise<Cell> {
+  const cell = await cellOf(closeAfterTest(await TestMesh.start(options, nodes)))
+  await cell.client.stream('s').declare({ retention: 'forever', ...stream })
+  return cell
+}
+
+/** Takes a backup, and returns a function that restores it into a new cluster. */
+export async function backUp({ client }: Cell): Promise<() => Promise<Cell>> {
+  const file = path.join(realDiskFolder(), 'backup')
+  for await (const part of client.admin.backup()) appendFileSync(file, part)
+  return async () => {
+    const mesh = closeAfterTest(await TestMesh.prepare({}, 1))
+    await restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
+    await (await mesh.startNode('n1')).ready()
+    return cellOf(mesh)
+  }
+}
+
+export function run(from: Cell, to: Cell, options: Partial<LinkOptions> = {}) {
+  const stop = new AbortController()
+  const ended = runLink({ name: 'l', from: from.client, stream: 's', to: to.client, signal: stop.signal, ...options })
+  const settled = ended.catch(() => {})
+  const close = async () => {
+    stop.abort()
+    await settled
+  }
+  return closeAfterTest({ ended, close })
+}
+
+export async function append({ client }: Cell, ...bodies: unknown[]): Promise<void> {
+  await Promise.all(bodies.map((body) => client.stream('s').append('t', body)))
+}
+
+export async function messagesIn({ client }: Cell, stream = 's'): Promise<StreamMessage[]> {
+  const messages: StreamMessage[] = []
+  for await (const message of client.stream(stream).read({ follow: false })) messages.push(message)
+  return messages
+}
+
+export async function untilBodies(cell: Cell, expected: unknown[], stream = 's'): Promise<void> {
+  await expect.poll(async () => (await messagesIn(cell, stream)).map(({ body }) => body), PATIENTLY).toEqual(expected)
+}
+
+export async function untilLink({ client }: Cell, expected: object, name = 'l'): Promise<void> {
+  await expect
+    .poll(async () => (await client.admin.links()).find(({ link }) => link === name), PATIENTLY)
+    .toMatchObject(expected)
+}
+
+export function stopped(kind: string, text: string): object {
+  return { state: 'stopped', problem: { kind, message: expect.stringContaining(text) } }
+}

@@ -1,0 +1,95 @@
+/** The record of a link in the store `meshmq.links` of its destination, and the statistics that follow from it. */
+import type { LogPoint } from './term-history.ts'
+
+export const LINKS_STORE = 'meshmq.links'
+/** The machine version that has the attribute `partition` and the history of terms. */
+export const LINKS_VERSION = 6
+export const LINKS_MAX = 1_000
+/** A runner with nothing to copy writes its record this often. */
+export const LINK_HEARTBEAT_MS = 10_000
+const STALLED_MS = 3 * LINK_HEARTBEAT_MS
+
+const PROBLEM_KINDS = ['source', 'gap', 'refused', 'setup'] as const
+
+/** Why a link has stopped. */
+export interface LinkProblem {
+  /**
+   * `source`: the source was created again, restored or rolled back. `gap`: it has removed messages that were not
+   * copied. `refused`: the destination refuses the next message. `setup`: a stream or a permission is missing.
+   */
+  readonly kind: 'source' | 'gap' | 'refused' | 'setup'
+  /** The cause and the remedy. */
+  readonly message: string
+}
+
+/** A row of `admin.links`. */
+export interface LinkStats {
+  /** The name of the link. */
+  readonly link: string
+  /** The name of the stream at the source. */
+  readonly stream: string
+  /** The name of the stream at the destination. */
+  readonly into: string
+  /** `stopped`: see `problem`. `stalled`: for 30 seconds, no runner has both read the source and written here. */
+  readonly state: 'running' | 'stopped' | 'stalled'
+  /** Why the link has stopped. */
+  readonly problem: LinkProblem | undefined
+  /** The offsets that were left to copy at `updatedAt`. With compaction or Kafka's transactions, not all have a message. */
+  readonly lag: number
+  /** About how far the copy is behind, in milliseconds. It grows while the link is stopped or stalled. */
+  readonly lagMs: number
+  /** The number of copied messages. */
+  readonly copied: number
+  /** The number of offsets that a skip or a reset has passed over. */
+  readonly skipped: number
+  /** The number of messages that were not copied because they had been in the destination's cluster, or by `maxHops`. */
+  readonly filtered: number
+  /** When the link's record was last written. */
+  readonly updatedAt: Date
+}
+
+export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 'copied' | 'skipped' | 'filtered'> {
+  readonly version: 1
+  /** Identifies the source stream, as in the position of a reader. */
+  readonly source: string
+  /** The next offset to copy in each partition. */
+  readonly offsets: readonly number[]
+  /** All messages below `offsets` were in the source's log at this point. */
+  readonly seen: LogPoint
+  /** Only for a compacted source: the offsets below which the link needs no tombstones. */
+  readonly deletionsFrom?: readonly number[] | undefined
+  /** About when the oldest message that is left to copy was stored. */
+  readonly behindSinceMs?: number | undefined
+  readonly problem?: LinkProblem | undefined
+  /** With the problem `refused`: the offsets after the refused message. */
+  readonly afterRefused?: readonly number[] | undefined
+  /** The next batch begins at the oldest messages that are left. */
+  readonly skipsGaps?: boolean | undefined
+  /** A removed link keeps its position, so that a runner that is started again copies nothing twice. */
+  readonly isRemoved?: boolean | undefined
+}
+
+/** Whether the value is a record of this version. Any client with the permission can write to the store. */
+export function isLinkRecord(value: unknown): value is LinkRecord {
+  const record = (value ?? {}) as LinkRecord
+  const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
+  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0 } = record
+  const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
+  return (
+    record.version === 1 &&
+    [stream, into, source].every((text) => typeof text === 'string') &&
+    [offsets, deletionsFrom, afterRefused, [lag, copied, skipped, filtered]].every(isCounts) &&
+    Array.isArray(seen) &&
+    [seen[0], seen[1], behindSinceMs].every(Number.isFinite) &&
+    (problem === undefined || (PROBLEM_KINDS.includes(problem?.kind) && typeof problem.message === 'string'))
+  )
+}
+
+/** Returns undefined for a removed link, and for a value that is not a record. */
+export function linkStatsOf(link: string, value: unknown, updatedMs: number, nowMs: number): LinkStats | undefined {
+  if (!isLinkRecord(value) || value.isRemoved) return undefined
+  const { stream, into, problem, lag, copied, skipped, filtered, behindSinceMs } = value
+  const state = problem !== undefined ? 'stopped' : nowMs - updatedMs > STALLED_MS ? 'stalled' : 'running'
+  const lagMs = Math.max(0, nowMs - (behindSinceMs ?? (state === 'running' ? nowMs : updatedMs)))
+  return { link, stream, into, state, problem, lag, lagMs, copied, skipped, filtered, updatedAt: new Date(updatedMs) }
+}
