@@ -52,6 +52,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The event loop of {{ $labels.instance }} is blocked for {{ $value | humanizeDuration }} at a time.'
+      - alert: MeshmqNodeSaturated
+        expr: avg_over_time(meshmq_event_loop_utilization_ratio[5m]) > 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The event loop of the {{ $labels.role }} {{ $labels.instance }} is almost always busy.'
       - alert: MeshmqWarnings
         expr: meshmq_warnings > 0
         for: 10m
@@ -201,6 +207,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Messages were removed from their stream before the group {{ $labels.queue }}{{ $labels.consumer_group }} took them.'
+      - alert: MeshmqLinkStopped
+        expr: max by (job, link) (meshmq_link_running) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The link {{ $labels.link }} copies nothing.'
+      - alert: MeshmqLinkLags
+        expr: min by (job, link) (meshmq_link_lag_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The link {{ $labels.link }} is {{ $value | humanizeDuration }} behind its source.'
       - alert: MeshmqNearLimit
         expr: max by (job, limit) (meshmq_limit_used / meshmq_limit) >= 0.8
         for: 1m

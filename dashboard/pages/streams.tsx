@@ -1,4 +1,5 @@
 /** The list of streams. */
+
 import { bytes, count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
@@ -7,6 +8,7 @@ import { Time } from '../parts/time.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
+import { Links } from '../streams/links.tsx'
 import { retentionText } from '../streams/retention-text.ts'
 
 const columns: readonly Column[] = [
@@ -56,6 +58,7 @@ export function Streams({ route }: PageProps) {
         </Nothing>
       )}
       {found !== undefined && <Pager route={route} offset={offset} total={found.length} />}
+      <Links />
     </>
   )
 }

@@ -12,8 +12,9 @@ import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
+import { addLinks } from './link-metrics.ts'
 import { LoopStall } from './loop-stall.ts'
-import { addLoopDelays, addProcess, type DescriptorStats } from './process-metrics.ts'
+import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
@@ -77,6 +78,7 @@ export class NodeMetrics {
     deliveryBuckets,
   )
   readonly #stall = new LoopStall()
+  readonly #utilization = new LoopUtilization()
 
   constructor(options: NodeMetricsOptions = {}) {
     this.#options = options
@@ -123,6 +125,7 @@ export class NodeMetrics {
       if (state.quotas !== undefined) addQuotas(scrape, state.quotas)
       await addQueues(scrape, state, queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
+      if (state.links !== undefined) await addLinks(scrape, state.links)
     }
     addTraffic(scrape, traffic)
     if (snapshot.broadcasts !== undefined) addBroadcasts(scrape, snapshot.broadcasts)
@@ -146,6 +149,7 @@ export class NodeMetrics {
       addGauge(scrape, 'meshmq_certificate_expiration_timestamp_seconds', help, certificateEnds.getTime() / 1_000)
     }
     await addProcess(scrape, descriptors)
+    this.#utilization.addTo(scrape, raft[0]?.isLeader ? 'leader' : raft[0]?.isVoter ? 'follower' : 'learner')
     addLoopDelays(scrape, await this.#stall.take())
     return (await textOf(scrape)) + (await textOf(this.#registry))
   }

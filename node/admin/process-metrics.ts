@@ -5,7 +5,7 @@
 import { performance } from 'node:perf_hooks'
 import type { Registry } from 'prom-client'
 import type { LoopDelays } from './loop-stall.ts'
-import { addCounter, addGauge } from './series.ts'
+import { addCounter, addGauge, addGauges } from './series.ts'
 
 /** The process's file descriptors; undefined where the system does not report them. */
 export interface DescriptorStats {
@@ -38,5 +38,25 @@ export function addLoopDelays(registry: Registry, { max, mean, p50, p90, p99 }: 
   for (const [name, value] of Object.entries({ mean, p50, p90, p99 })) {
     const what = name === 'mean' ? 'Mean' : `${name.slice(1)}th percentile of the`
     addGauge(registry, `nodejs_eventloop_lag_${name}_seconds`, `${what} event loop delay since the last scrape`, value)
+  }
+}
+
+/** The shortest window of the utilization, so that a second scraper does not shorten that of the first to nothing. */
+const WINDOW_MS_MIN = 10_000
+
+/** The share of the time in which the event loop was busy, since an earlier scrape. */
+export class LoopUtilization {
+  #windowStart = performance.eventLoopUtilization()
+  #nextStart = this.#windowStart
+
+  addTo(registry: Registry, role: 'leader' | 'follower' | 'learner'): void {
+    const { active, idle } = performance.eventLoopUtilization(this.#nextStart)
+    if (active + idle >= WINDOW_MS_MIN) {
+      this.#windowStart = this.#nextStart
+      this.#nextStart = performance.eventLoopUtilization()
+    }
+    const { utilization } = performance.eventLoopUtilization(this.#windowStart)
+    const help = 'Share of the recent time in which the event loop was busy'
+    addGauges(registry, 'meshmq_event_loop_utilization_ratio', help, [[{ role }, utilization || 0]])
   }
 }

@@ -7,6 +7,7 @@
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
+import type { StoredValue } from '../../wire/model/stream.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
@@ -302,6 +303,13 @@ export interface StorageMetrics {
   readonly diskFull: boolean
 }
 
+/** The keys and values of the store with the records of links. */
+export interface LinkSource {
+  readonly names: readonly string[]
+  readonly nowMs: number
+  read(name: string): Promise<StoredValue | null>
+}
+
 /** Statistics of the replicated state. */
 export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /**
@@ -318,6 +326,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
   readonly streams?: StreamsMetrics
+  readonly links?: LinkSource
   readonly results?: ResultMetrics
   readonly limits?: readonly LimitUsage[]
   readonly quotas?: readonly QuotaInUse[]

@@ -3,6 +3,7 @@
  */
 
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
+import { LINKS_MAX, LINKS_STORE } from '../../wire/model/link.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import { messageCount } from '../../wire/model/stream.ts'
 import type {
@@ -296,7 +297,12 @@ export class StatusReporter implements AdminSource, StatusReport {
         diskFull: disk.isFull,
       },
       state: replica.registered
-        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine, replica.wallNow()) }
+        ? {
+            ...stateMetrics(machine, gateway),
+            schedules,
+            streams: streamsMetrics(machine, replica.wallNow()),
+            links: linkSource(machine, gateway, replica.wallNow()),
+          }
         : undefined,
       traffic: trafficMetrics(gateway),
       broadcasts: this.#options.broadcasts.metrics,
@@ -318,6 +324,17 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
   const { received, confirmed, refused, deadLettered } = traffic
   const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
   return { received, confirmed, refused, deadLettered, clients }
+}
+
+function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNullable<StateMetrics['links']> {
+  const store = machine.streams.storeOf(LINKS_STORE)
+  const names: string[] = []
+  for (let from: number | undefined = 0; store !== undefined && from !== undefined && names.length < LINKS_MAX; ) {
+    const page = store.keys('', from)
+    names.push(...page.keys)
+    from = page.next
+  }
+  return { names, nowMs, read: (name) => gateway.reads.streams.storedValue(LINKS_STORE, name) }
 }
 
 function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {

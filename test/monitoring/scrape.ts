@@ -1,7 +1,9 @@
 /** The alert rules and dashboards of the package, and a scrape of a node's metrics. */
+
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'
+import { runLink } from '../../client/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -13,7 +15,7 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
   readdirSync(folder).map((file) => [file, readFileSync(path.join(folder, file), 'utf8')]),
 )
 
-/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream and a quota. */
+/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream, a link and a quota. */
 export async function scrapeNode(): Promise<string> {
   const mesh = closeAfterTest(await TestMesh.start({}, 2))
   const client = await mesh.clientOf()
@@ -25,6 +27,19 @@ export async function scrapeNode(): Promise<string> {
   await jobs.send('waits')
   await client.stream('events').declare({ retention: 'forever', keys: true })
   await client.stream('events').group('all').declare()
+  await client.stream('copies').declare({ retention: 'forever' })
+  const stop = new AbortController()
+  const running = runLink({
+    name: 'copy',
+    from: client,
+    stream: 'events',
+    to: client,
+    into: 'copies',
+    signal: stop.signal,
+  })
+  await eventually(async () => (await client.admin.links()).length > 0)
+  stop.abort()
+  await running
   const leader = mesh.url(await mesh.leader())
   await client.admin.setUser('root', { password: 'root secret', rights: { admin: true }, quotas: { queues: 1 } })
   const headers = { authorization: `Basic ${btoa('root:root secret')}` }

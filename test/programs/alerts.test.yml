@@ -95,6 +95,36 @@ tests:
             exp_annotations: { summary: 'The event loop of n1 is blocked for 500ms at a time.' }
   - interval: 15s
     input_series:
+      - { series: 'meshmq_link_running{job="orders",link="eu"}', values: '0x100' }
+      - { series: 'meshmq_link_running{job="orders",link="us"}', values: '1x100' }
+    alert_rule_test:
+      - alertname: MeshmqLinkStopped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, link: eu, job: orders }
+            exp_annotations: { summary: 'The link eu copies nothing.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_link_lag_seconds{job="orders",link="eu"}', values: '900x100' }
+      - { series: 'meshmq_link_lag_seconds{job="orders",link="us"}', values: '1x100' }
+    alert_rule_test:
+      - alertname: MeshmqLinkLags
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, link: eu, job: orders }
+            exp_annotations: { summary: 'The link eu is 15m 0s behind its source.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_event_loop_utilization_ratio{job="orders",instance="n1",role="leader"}', values: '0.95x100' }
+      - { series: 'meshmq_event_loop_utilization_ratio{job="orders",instance="n2",role="follower"}', values: '0.5x100' }
+    alert_rule_test:
+      - alertname: MeshmqNodeSaturated
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, role: leader, job: orders }
+            exp_annotations: { summary: 'The event loop of the leader n1 is almost always busy.' }
+  - interval: 15s
+    input_series:
       - { series: 'meshmq_clock_ahead_seconds{job="orders",instance="n1"}', values: '-5x40' }
       - { series: 'meshmq_clock_ahead_seconds{job="orders",instance="n2"}', values: '1x40' }
     alert_rule_test:
