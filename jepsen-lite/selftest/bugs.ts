@@ -384,6 +384,28 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: true,
   },
   {
+    name: 'link position not compared',
+    rule: 'of two runners that copy the same messages, only one commits',
+    edits: [
+      {
+        file: 'node/machine/apply/transaction.js',
+        find: 'keys.reserve(routed, frame, i, attributes,',
+        replace: 'keys.reserve(routed, frame, i, undefined,',
+      },
+    ],
+    finder: { workload: 'link', nemesis: 'none', seconds: 6, seed: 1 },
+    anomalies: ['duplicated'],
+    quick: true,
+  },
+  {
+    name: 'link partition ignored',
+    rule: 'a copy goes to the partition of its original, whichever runner sends it',
+    edits: [{ file: 'node/machine/delivery/streams.js', find: 'published.partitionIn(name, i)', replace: 'undefined' }],
+    finder: { workload: 'link', nemesis: 'none', seconds: 6, seed: 1 },
+    anomalies: ['reordered'],
+    quick: true,
+  },
+  {
     name: 'Kafka batch stored again',
     rule: 'a batch that an idempotent producer sends again is stored once',
     edits: [

@@ -1,4 +1,5 @@
 /** All workloads. Workers load this file too, and find their workload by name. */
+
 import type { Workload } from '../workload.ts'
 import { adapters } from './adapters.ts'
 import { amqp } from './amqp/workload.ts'
@@ -10,6 +11,7 @@ import { fifo } from './fifo.ts'
 import { journey } from './journey.ts'
 import { kafka } from './kafka/kafka.ts'
 import { linearizable } from './linearizable.ts'
+import { link } from './link.ts'
 import { queue } from './queue.ts'
 import { redis } from './redis/redis.ts'
 import { requestReply } from './request-reply.ts'
@@ -31,6 +33,7 @@ export const workloads: readonly Workload[] = [
   linearizable,
   stream,
   store,
+  link,
   amqp,
   kafka,
   sqs,
