@@ -9,6 +9,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { MeshmqBroker } from './brokers/meshmq.ts'
 import { readBuild } from './build.ts'
+import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
@@ -39,7 +40,7 @@ type RowRun = (bench: Bench) => Promise<Row | Row[]>
 const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
 
 function rowsOf(
-  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction'>,
+  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'cells'>,
   options: BenchOptions,
 ): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
@@ -107,6 +108,7 @@ async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: 
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
   else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)
   else if (name === 'compaction') yield* tryRows(name, () => compactionRows(options, stopped), stopped)
+  else if (name === 'cells') yield* tryRows(name, () => cellsRows(options, stopped), stopped)
   else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)
 }
 
