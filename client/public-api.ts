@@ -130,7 +130,7 @@ export type SocketHandlers = ClientSocketHandlers
 export type OpenSocket = OpenClientSocket
 export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
 export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
-export type { LinkProblem, LinkStats } from '../wire/model/link.ts'
+export type { LinkProblem, LinkStats } from '../wire/model/links/link.ts'
 export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'

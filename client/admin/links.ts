@@ -7,7 +7,7 @@ import {
   type LinkRecord,
   type LinkStats,
   linkStatsOf,
-} from '../../wire/model/link.ts'
+} from '../../wire/model/links/link.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { defined } from '../base/options.ts'
 import type { Store, StoreEntry } from '../stream/store.ts'

@@ -1,8 +1,8 @@
 /** The stream at one end of a link, with the terms of its cluster. */
 import { MeshError } from '../../wire/errors.ts'
-import { LINKS_VERSION, type LinkRecord } from '../../wire/model/link.ts'
+import { LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
+import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
 import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
-import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/term-history.ts'
 import { Client } from '../client.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from '../stream/page-source.ts'

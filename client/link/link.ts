@@ -1,6 +1,6 @@
 /** The calls of links that need both clusters. Those that need only the destination are in `client.admin`. */
 import { MeshError } from '../../wire/errors.ts'
-import { LINKS_STORE } from '../../wire/model/link.ts'
+import { LINKS_STORE } from '../../wire/model/links/link.ts'
 import { checkStreamName, checkText } from '../../wire/model/name-checks.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { integer, rejectUnknown } from '../base/options.ts'

@@ -5,9 +5,9 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
-import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkProblem, type LinkRecord } from '../../wire/model/link.ts'
+import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkProblem, type LinkRecord } from '../../wire/model/links/link.ts'
+import { endOfLog, includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
 import { replacedStreamText, type StreamPage } from '../../wire/model/stream.ts'
-import { endOfLog, includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/term-history.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'

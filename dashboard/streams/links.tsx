@@ -1,5 +1,5 @@
 /** The links that copy streams into this cluster, with their lag. */
-import { LINKS_STORE } from '../../wire/model/link.ts'
+import { LINKS_STORE } from '../../wire/model/links/link.ts'
 import { count, duration } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { Alerts, Failure } from '../parts/notice.tsx'

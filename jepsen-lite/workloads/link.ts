@@ -1,10 +1,10 @@
 /**
  * Appends to a stream while every process runs the same link from it, and sometimes aborts its runner. Both streams are
- * in the one cluster of the run, so each fault hits the source and the destination. check/link.ts checks the history.
+ * in the one cluster of the run, so each fault hits the source and the destination. check/link/check.ts checks the history.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, type LinkStats, runLink } from '../../client/index.ts'
-import { checkLink, type LinkDrain } from '../check/link.ts'
+import { checkLink, type LinkDrain } from '../check/link/check.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, Workload, WorkloadClient } from '../workload.ts'

@@ -1,7 +1,7 @@
 /** The metrics of the links into this cluster. They come from the links' records, so they outlive the runners. */
 import type { Registry } from 'prom-client'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
-import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../wire/model/link.ts'
+import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../wire/model/links/link.ts'
 import { systemClock } from '../base/clock.ts'
 import { addCounters, addGauges, type Sample } from './series.ts'
 import type { LinkSource } from './source.ts'

@@ -3,7 +3,7 @@
  */
 
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
-import { LINKS_MAX, LINKS_STORE } from '../../wire/model/link.ts'
+import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import { messageCount } from '../../wire/model/stream.ts'
 import type {

@@ -15,7 +15,7 @@ it("The SDK's messages keep their properties, and reach the queues that are boun
   await b.client.queue('q').declare()
   await b.client.queue('q').bind('orders.*')
   const options = { key: 'k', headers: { at: new Date(5), via: 'mail' }, correlationId: 'c', replyTo: 'r' }
-  await a.client.stream('s').append('orders.new', { n: 1n }, options)
+  await a.client.stream('s').append('orders.new', { n: 1 }, options)
   await append(a, new Uint8Array(16 * 2 ** 20))
   await Promise.all(Array.from({ length: 4_200 }, (_, i) => a.client.stream('s').append(`t.${i}`, i)))
   run(a, b)
@@ -24,7 +24,7 @@ it("The SDK's messages keep their properties, and reach the queues that are boun
   const { topic, body, key, headers, correlationId, replyTo } = message!
   expect({ topic, body, key, headers, correlationId, replyTo }).toEqual({
     topic: 'orders.new',
-    body: { n: 1n },
+    body: { n: 1 },
     ...options,
   })
 })

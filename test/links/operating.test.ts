@@ -1,7 +1,7 @@
 /** The commands, permissions, errors and metrics of links. */
 import { expect, it } from 'vitest'
 import type { LinkOptions } from '../../client/index.ts'
-import { LINKS_STORE, linkStatsOf } from '../../wire/model/link.ts'
+import { LINKS_STORE, linkStatsOf } from '../../wire/model/links/link.ts'
 import { CliProcess, runCli } from '../cli/run-cli.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'

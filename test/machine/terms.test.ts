@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { Machine } from '../../node/machine/machine.ts'
-import { endOfLog, includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/term-history.ts'
+import { endOfLog, includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
 import { fc } from '../support/property.ts'
 import { bytesOf, restoredFrom } from './support/checkpoints.ts'
 import { encodeFrame, entryOf } from './support/frames.ts'

@@ -4,10 +4,10 @@
 
 import { exchangeDestination } from './destination.ts'
 import { DEFAULT_EXCHANGE } from './exchange.ts'
+import type { TermSpan } from './links/term-history.ts'
 import { streamNameProblem } from './names.ts'
 import type { PolicyStats } from './policies/policy.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
-import type { TermSpan } from './term-history.ts'
 
 /** The machine version that introduced streams. */
 export const STREAMS_VERSION = 5

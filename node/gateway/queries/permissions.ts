@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
-import { LINKS_STORE } from '../../../wire/model/link.ts'
+import { LINKS_STORE } from '../../../wire/model/links/link.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
 import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'

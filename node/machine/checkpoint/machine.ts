@@ -2,7 +2,7 @@
 
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
-import { TERMS_KEPT_MAX } from '../../../wire/model/term-history.ts'
+import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
 import { map } from './capture-steps.ts'
 import { integer, oneOf, text } from './columns.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { checkLink } from '../../../jepsen-lite/check/link.ts'
+import { checkLink } from '../../../jepsen-lite/check/link/check.ts'
 import { HistoryBuilder } from './history-builder.ts'
 
 it.each([

@@ -1,6 +1,6 @@
 /** Checks that each partition of a link's destination equals that of its source, which has every confirmed append. */
-import type { Event } from '../history.ts'
-import type { Anomaly, CheckResult } from '../workload.ts'
+import type { Event } from '../../history.ts'
+import type { Anomaly, CheckResult } from '../../workload.ts'
 
 /** The result of the drain: the ids in each partition of both streams, and the problem of a stopped link. */
 export type LinkDrain = {
