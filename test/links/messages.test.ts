@@ -115,10 +115,10 @@ it("AMQP's messages keep their properties, whatever their routing keys", async (
   expect((await messagesIn(b)).map(({ topic }) => topic)).toEqual(['a.b', 's', 'a%20b'])
 })
 
-it("Redis's entries keep their fields, with order and bytes", async () => {
+it("Redis's entries keep their fields, with order, repeats and bytes", async () => {
   const [a, b] = await startPair(REDIS_PORT)
   const entries = [
-    ['b', '1', 'a', Buffer.of(0xff)],
+    ['b', '1', '2', Buffer.of(0xff), 'b', '3'],
     ['plain', 'text'],
   ].map((fields) => fields.map((field) => Buffer.from(field)))
   for (const fields of entries) await redisAt(a.mesh).xadd('s', '*', ...fields)

@@ -153,7 +153,7 @@ describe('a checkpoint that is not what was written', () => {
     const withVersions = (format: number, machine: number) => {
       const out = new ChunkWriter()
       out.begin(Section.machine)
-      for (const number of [format, machine, ...new Array<number>(5 + totals).fill(0)]) out.number(number)
+      for (const number of [format, machine, ...new Array<number>(6 + totals).fill(0)]) out.number(number)
       out.end(1)
       out.begin(Section.end)
       out.number(1)
@@ -183,7 +183,7 @@ describe('a checkpoint that is not what was written', () => {
       fc.property(fc.array(piece, { maxLength: 5 }), (pieces) => {
         const out = new ChunkWriter()
         out.begin(Section.machine)
-        for (const number of [CHECKPOINT_VERSION, MACHINE_VERSION, ...new Array<number>(5 + totals).fill(0)])
+        for (const number of [CHECKPOINT_VERSION, MACHINE_VERSION, ...new Array<number>(6 + totals).fill(0)])
           out.number(number)
         out.end(1)
         for (const [number, rows, values] of pieces) {
@@ -205,9 +205,9 @@ describe('a checkpoint that is not what was written', () => {
     const out = new ChunkWriter()
     out.begin(Section.machine)
     // The versions, the group, three clocks, the index, and the totals, of which the second is what was put into
-    // queues.
+    // queues. No terms follow.
     const counted = [1, 1, ...new Array<number>(totals - 2).fill(0)]
-    for (const number of [CHECKPOINT_VERSION, MACHINE_VERSION, 0, 0, 0, 0, 9, ...counted]) out.number(number)
+    for (const number of [CHECKPOINT_VERSION, MACHINE_VERSION, 0, 0, 0, 0, 9, ...counted, 0]) out.number(number)
     out.end(1)
     out.begin(Section.end)
     out.number(1)
