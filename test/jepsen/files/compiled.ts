@@ -15,6 +15,9 @@ const compilerOptions: ts.CompilerOptions = {
   verbatimModuleSyntax: true,
 }
 
+/** The compiled code of each source text. A changed product shares all but one file with the correct one. */
+const outputs = new Map<string, string>()
+
 /** Replaces a line of a source by another one. */
 export interface Change {
   readonly file: string
@@ -40,7 +43,8 @@ function compile(part: string, folder: string, change?: Change): void {
     if (!entry.isFile() || !entry.name.endsWith('.ts') || entry.name.endsWith('.d.ts')) continue
     const file = path.relative(root, path.join(entry.parentPath, entry.name))
     const text = changed(file, readFileSync(path.join(root, file), 'utf8'), change)
-    const { outputText } = ts.transpileModule(text, { fileName: file, compilerOptions })
+    const outputText = outputs.get(text) ?? ts.transpileModule(text, { fileName: file, compilerOptions }).outputText
+    outputs.set(text, outputText)
     const target = path.join(folder, file.replace(/\.ts$/, '.js'))
     mkdirSync(path.dirname(target), { recursive: true })
     writeFileSync(target, outputText)

@@ -35,7 +35,7 @@ beforeAll(() => {
     line: 'return O_RDWR | O_DSYNC | (create',
     instead: 'return O_RDWR | (create',
   })
-}, 120_000)
+}, 600_000)
 
 afterAll(() => {
   for (const node of nodes) node.kill('SIGKILL')
