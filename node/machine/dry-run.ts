@@ -54,6 +54,7 @@ export class DryRun {
     const copy = run.#copy
     copy.machineVersion = state.machineVersion
     copy.appliedIndex = state.appliedIndex
+    copy.bucket.name = state.bucket.name
     copy.overrides.replaceAll([...state.overrides])
     for (const policy of state.policies.all()) copy.policies.set(policy)
     for (const schedule of state.schedules) copy.schedules.set(schedule)
@@ -121,7 +122,7 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
 
 /** Declares each stream in the copy. The session `anybody` has no user, so neither permissions nor quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
-  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, usage } of [
+  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, offload, usage } of [
     ...state.streams.values(),
   ]) {
     const context = new ApplyContext(copy, ++copy.appliedIndex)
@@ -135,7 +136,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
     })
     const stream = copy.streams.get(name)!
     uncountStream(copy, stream)
-    Object.assign(stream, { creator })
+    Object.assign(stream, { creator, offload })
     Object.assign(stream.usage, { reservesKeys: usage.reservesKeys, reservesBytes: usage.reservesBytes })
     // A stream that has had messages cannot start to track keys. Use up one offset, so that the copy rejects that too.
     if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()

@@ -11,15 +11,18 @@ export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,
   ID_BYTES,
+  isOffloaded,
   isPlaceholder,
   isSegmentName,
   MESSAGE_HEADER_BYTES,
+  type OffloadedSegment,
   PAGE_BYTES,
   PAGE_HEADER_BYTES,
   PREVIOUS_BYTES,
   pagesFor,
   RECORD_HEADER_BYTES,
   type StreamSegment,
+  segmentNameIn,
 } from './base/segment.ts'
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 export { CheckpointFormatError } from './checkpoint/format.ts'
@@ -53,7 +56,7 @@ export { encodeFireFrame } from './entry/fire-frame.ts'
 export { lastOfTrailer } from './entry/leader-frame.ts'
 export { LiveMessages } from './entry/live-messages.ts'
 export type { Boot, NodeCommand } from './entry/node-command.ts'
-export { encodeNodeCommand } from './entry/node-command.ts'
+export { DELETED_KEYS_MAX, encodeNodeCommand } from './entry/node-command.ts'
 export { Machine } from './machine.ts'
 export type { RedisView } from './protocols.ts'
 export type { CopyPlan } from './queries/dead-letter-copies.ts'

@@ -31,6 +31,7 @@ import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { beginMigration } from './lifecycle/migration.ts'
+import { forgetObjects } from './lifecycle/offloading.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { limitUsageOf } from './limit-usage.ts'
@@ -39,6 +40,7 @@ import { definitionsOf } from './queries/definitions.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
 import type { State, Totals } from './state/state.ts'
+import { BucketView } from './views/bucket.ts'
 import { ProducersView } from './views/producers.ts'
 import { QueuesView } from './views/queues.ts'
 import { RoutingView } from './views/routing.ts'
@@ -62,6 +64,7 @@ export class Machine {
   #lastStep: ApplyContext | undefined
   readonly queues = new QueuesView(() => this.#state)
   readonly streams = new StreamsView(() => this.#state)
+  readonly bucket = new BucketView(() => this.#state)
   readonly streamGroups = new StreamGroupsView(() => this.#state)
   readonly producers = new ProducersView(() => this.#state)
   readonly consumerGroups = new ConsumerGroupsView(() => this.#state)
@@ -293,10 +296,16 @@ export class Machine {
     state.maySeal = true
     state.boots.clear()
     state.endpoints.clear()
+    state.bucket.leaveFolder()
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
     state.appliedIndex = index
+  }
+
+  /** Makes all segments local. Only for a state from a backup that has the pages of its offloaded segments. */
+  forgetObjects(): void {
+    forgetObjects(this.#state)
   }
 
   /**

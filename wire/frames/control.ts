@@ -226,6 +226,8 @@ export type ControlCommand =
       /** The command is checked as usual, and changes nothing. */
       readonly validateOnly?: boolean | undefined
       readonly segmentBytes?: number | undefined
+      /** True turns on the offloading of closed segments to the bucket. Since machine version 6. */
+      readonly offload?: boolean | undefined
       /**
        * With `keys`, the stream keeps the last offset of each key. With `latest`, it keeps only the last message of
        * each key.
@@ -264,6 +266,8 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
+      /** True turns offloading on. False fails if it is on. Since machine version 6. */
+      readonly offload?: boolean | undefined
       /** The caller's protocol, and which retention limits are only its defaults. Since machine version 6. */
       readonly defaults?: ProtocolDefaults
       readonly validateOnly?: boolean | undefined
@@ -397,6 +401,10 @@ export type ControlCommand =
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
+  /** Sets the bucket for offloaded segments. Without `deleteAfterMs` the delay stays. Since machine version 6. */
+  | { readonly type: 'setBucket'; readonly url: string; readonly deleteAfterMs?: number | undefined }
+  /** Lets readers skip the messages that the object with this key has lost. Since machine version 6. */
+  | { readonly type: 'acceptObjectLoss'; readonly key: string }
   /** Adds the policy, or replaces the one with the same name. Since machine version 6. */
   | ({ readonly type: 'setPolicy' } & Policy)
   /** Removes the policy, which must exist. Since machine version 6. */

@@ -22,12 +22,20 @@ export interface PartitionRead {
    * accepts. A batch is decoded all the same if the reader gets only a part of its records.
    */
   readonly codecs?: readonly number[] | undefined
+  /**
+   * Set by a reader that must not wait for the bucket, and gets `pending` instead. With `ifRoom`, the download begins
+   * only if the node's cache has room for it.
+   */
+  readonly download?: 'now' | 'ifRoom' | undefined
 }
 
 export interface PartitionMessage extends OutgoingDelivery {
   /** Set if `message` is a whole stored batch: the number of its records, each of which has an offset. */
   readonly records?: number
 }
+
+/** Calls `retry` once, when the read should be repeated. */
+export type PendingRead = (retry: () => void) => void
 
 export interface PartitionPage {
   /** The messages that were read. A record of a key's deletion that the cluster itself generated has no bytes. */
@@ -36,6 +44,8 @@ export interface PartitionPage {
   readonly ranges: readonly OffsetRange[]
   /** The next offsets, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
+  /** Set if the bucket has not supplied the next messages yet. */
+  readonly pending?: PendingRead
   /** The messages may be views of this buffer. Their last user may pass it to `releaseBuffer`. */
   readonly buffer?: Uint8Array | undefined
 }

@@ -9,6 +9,7 @@ import { FrameKind, viewOf } from '../frame.ts'
 import type { LimitName } from '../model/cluster-limits.ts'
 import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
+import type { BucketTask } from '../model/management/bucket.ts'
 import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
@@ -161,6 +162,8 @@ export interface Query {
     | 'exchanges'
     | 'virtualHosts'
     | 'limits'
+    | 'bucket'
+    | 'bucketTask'
     | 'isRouted'
     | 'deadLetters'
     | 'peek'
@@ -188,6 +191,10 @@ export interface Query {
     | 'generateAccessKey'
     | 'definitions'
     | 'dryRun'
+  /** For `bucketTask`: the task. `name` is its id. */
+  readonly task?: BucketTask
+  /** For `backup`: leave out the pages of offloaded segments. All queries of one backup must agree. */
+  readonly refer?: boolean
   /**
    * What the query is about: a queue (as for `peek`), an exchange (`exchange`), a topic (`route`), a destination
    * (`isRouted`), or a stream (as for `readStream`). Optional for `queuePage` and `virtualHosts`, and for
@@ -458,6 +465,7 @@ export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'
   readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
   readonly compacted?: boolean
+  readonly offload?: boolean
   readonly config?: string
 }
 

@@ -130,6 +130,8 @@ export interface StreamInfo {
   readonly maxBytes?: number
   /** Each partition keeps the last message of each key, as a compacted topic of Kafka does. */
   readonly isCompacted?: true
+  /** Only for a stream with `offload`: the size of its segments that are in the bucket, before compression. */
+  readonly offloadedBytes?: number
   /** Set if the keys of a compacted stream are not counted yet, or cannot be. The counts are then upper bounds. */
   readonly uncounted?: 'pending' | 'unavailable'
   /** For each partition, the offset after the newest tombstone that the cleaner has removed. Absent if there is none. */
@@ -212,6 +214,8 @@ export interface StreamMetadata {
   readonly partitions: number
   readonly retention: RetentionLimits
   readonly isCompacted: boolean
+  /** Set if the stream offloads its segments to the bucket. */
+  readonly offload?: true
   readonly isStore: boolean
   /**
    * The protocol that created the stream. Undefined if the stream has no defaults that another protocol may override.

@@ -28,6 +28,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
 import type { Span } from '../stream/spans.ts'
 import { cleanerCommands } from './cleaning.ts'
+import { offloadingCommands } from './offloading.ts'
 
 /**
  * The handler of each command. The type makes the compiler reject a command of entry/node-command.ts that is missing
@@ -42,6 +43,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   nodeLost,
   topicsScanned,
   ...cleanerCommands,
+  ...offloadingCommands,
   ...protocolNodeCommands,
   // `advance` only moves machine time forward, which the entry's timestamp has done before its frames are applied.
   advance: () => {},

@@ -250,6 +250,8 @@ const firstVersions = {
    * on partitions and on the bindings of streams are higher.
    */
   hasClusterLimits: 6,
+  /** Streams may offload their segments to a bucket. */
+  hasBucket: 6,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

@@ -50,6 +50,27 @@ export interface StreamSegment {
   readonly lastWallMs: number
   /** The highest message timestamp up to and including the segment's last range. */
   readonly timestampMs: number
+  /** Set once the segment is in the bucket. It no longer grows then, and nodes may remove their files. */
+  readonly object?: SegmentObject
+}
+
+export interface SegmentObject {
+  /** `<prefix><folder>/<segment name>.<random>`. No key is used twice. */
+  readonly key: string
+  readonly bytes: number
+  /** Whether an operator has accepted that the object is missing or damaged. */
+  readonly isLost: boolean
+}
+
+export type OffloadedSegment = StreamSegment & { readonly object: SegmentObject }
+
+export function isOffloaded(segment: StreamSegment | undefined): segment is OffloadedSegment {
+  return segment?.object !== undefined
+}
+
+/** Returns the name of the segment in an object's key, or undefined if this is not the key of a segment. */
+export function segmentNameIn(key: string): string | undefined {
+  return /\/((?:\d{1,16}-){3}\d{1,16}\.seg)\.[a-z\d]{1,32}$/.exec(key)?.[1]
 }
 
 /** Returns the size that counts toward a retention by bytes. Cleaning never raises it, and so removes no last value. */

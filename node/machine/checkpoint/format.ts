@@ -98,6 +98,8 @@ export const Section = {
   streamBindings: 75,
   partitions: 76,
   retentionGrace: 192,
+  bucket: 225,
+  objectDeletions: 226,
   segments: 79,
   streamRanges: 77,
   /** What the messages of partitions count toward the quota `diskBytes`. */

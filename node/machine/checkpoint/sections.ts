@@ -14,6 +14,7 @@ import type { Restoration } from './restore.ts'
 import { scheduleSections } from './schedules.ts'
 import { sessionSections } from './sessions.ts'
 import { sharingSections } from './sharing.ts'
+import { bucketSections } from './streams/bucket.ts'
 import { streamGroupSections } from './streams/groups.ts'
 import { streamKeySections } from './streams/keys.ts'
 import { finishStreams, streamSections } from './streams/streams.ts'
@@ -34,6 +35,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...policySections,
   ...scheduleSections,
   ...streamSections,
+  ...bucketSections,
   ...streamGroupSections,
   ...streamKeySections,
   ...sharingSections,

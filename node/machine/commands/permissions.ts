@@ -191,6 +191,8 @@ const needs: Readonly<Record<ControlCommand['type'], Check>> = {
   listen: (state, session, fields) => denyPattern(state, session, 'respond', fields),
   unlisten: nothing,
   setLimit: (state, session) => deny(state, session, 'admin'),
+  setBucket: (state, session) => deny(state, session, 'admin'),
+  acceptObjectLoss: (state, session) => deny(state, session, 'admin'),
   closeSession: nothing,
   setUser: (state, session, fields) =>
     isOwnPassword(state, session, fields) ? undefined : deny(state, session, 'admin'),

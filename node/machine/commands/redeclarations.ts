@@ -80,6 +80,7 @@ function isDeclared(stream: Stream, fields: Fields): boolean {
     (fields.latest === true) === (stream.kind === 'store') &&
     (fields.keys !== true || stream.maxKeys > 0) &&
     segmentBytes === stream.segmentBytes &&
+    (fields.offload !== true || stream.offload) &&
     bind.every((pattern) => stream.bindings.has(pattern))
   )
 }

@@ -32,6 +32,7 @@ import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import type { Command } from './result.ts'
 import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
+import { acceptObjectLoss, setBucket } from './streams/bucket.ts'
 import { addStreamReader, removeStreamReader } from './streams/readers.ts'
 import {
   addStreamBinding,
@@ -111,6 +112,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   setUser: { apply: setUser, machineVersion: 4 },
   removeUser: { apply: removeUser, machineVersion: 4 },
   setLimit: { apply: setLimit, machineVersion: 6 },
+  setBucket: { apply: setBucket, machineVersion: 6 },
+  acceptObjectLoss: { apply: acceptObjectLoss, machineVersion: 6 },
   ...protocolCommands,
   closeSession: {
     apply: () => undefined,

@@ -101,7 +101,8 @@ export function sealOldest(context: ApplyContext, stream: Stream, number: number
       return fittingWhenDecoded(segment, tail, stored)
     }
     const last = partition.segments.at(-1)
-    const isOpen = last?.epoch === stream.epoch && last.next > (partition.cleaning?.closedTo ?? 0)
+    const isOpen =
+      last?.epoch === stream.epoch && last.object === undefined && last.next > (partition.cleaning?.closedTo ?? 0)
     const before = isOpen && fitting(last) > 0 ? last : emptySegment(state, stream, number)
     const ranges = tail.oldest(Math.max(1, fitting(before)))
     const expansionBytes = (before.expansionBytes ?? 0) + ranges.sumExpansion()

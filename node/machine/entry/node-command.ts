@@ -84,8 +84,27 @@ export type NodeCommand =
       readonly unmatched: readonly (readonly [first: number, end: number])[]
     }
   | CleanerCommand
+  /** Gives the cluster its folder in the bucket, unless it has one. This and the next two: since machine version 6. */
+  | { readonly type: 'folderChosen'; readonly folder: string }
+  /**
+   * A node has written an object into the bucket with this name, and has read it back. The key names the segment. The
+   * object replaces the one with `formerKey`. If the segment has changed meanwhile, the new object is deleted.
+   */
+  | {
+      readonly type: 'offloaded'
+      readonly bucket: string
+      readonly key: string
+      readonly pages: number
+      readonly bytes: number
+      readonly formerKey?: string
+    }
+  /** Removes these keys from the deletion list. */
+  | { readonly type: 'objectsDeleted'; readonly keys: readonly string[] }
   /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
+
+/** The most keys in one command `objectsDeleted`. */
+export const DELETED_KEYS_MAX = 256
 
 export function encodeNodeCommand(group: number, command: NodeCommand): Uint8Array {
   const header = { kind: FrameKind.node, group, session: 0, epoch: 0, sequence: 0, seen: 0, count: 1, tableBytes: 0 }

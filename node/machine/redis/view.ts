@@ -12,6 +12,7 @@ import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { needsOf } from './checks/needs.ts'
+import { type OffloadedEntry, offloadedRedeliveries } from './checks/redeliveries.ts'
 import { nextPopped } from './checks/taken-elements.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
@@ -88,6 +89,10 @@ export class RedisView {
     return stream.compacted === undefined
       ? `a stream with ${stream.partitions.length} partitions`
       : "a store or a stream with the retention 'latest'"
+  }
+
+  offloadedRedeliveries(transactions: readonly RedisTransaction[], wallMs: number): OffloadedEntry[] {
+    return [...offloadedRedeliveries(this.#state, this.#now(wallMs).nowMs, transactions)]
   }
 
   needsOf(transaction: RedisTransaction): Need[] {

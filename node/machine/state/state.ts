@@ -28,6 +28,7 @@ import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
+import { BucketState } from '../stream/bucket.ts'
 import { CleaningState } from '../stream/cleaning.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
@@ -656,6 +657,8 @@ export class Stream {
   defaults: ProtocolDefaults | undefined
   /** A segment file grows up to this size. */
   segmentBytes = limits.segmentBytesMax
+  /** Whether closed segments move to the bucket. It cannot be turned off. */
+  offload = false
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
   /** How many queues name this stream as their `deadLetter`. */
@@ -918,6 +921,9 @@ export class State {
   /** The stream groups, by the ids of their queues. */
   readonly groups = new Map<number, StreamGroup>()
   readonly streamTotals = new StreamTotals()
+  readonly bucket: BucketState = new BucketState(this)
+  /** The streams with `offload`, by id. Replicas may have them in different orders. */
+  readonly offloadingStreams = new Map<number, Stream>()
   readonly blockedPops = new BlockedPops<Due>()
   /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined

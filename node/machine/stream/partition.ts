@@ -9,7 +9,8 @@
 
 import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
-import { isPlaceholder, retainedBytesOf, type StreamSegment } from '../base/segment.ts'
+import { isPlaceholder, retainedBytesOf, type SegmentObject, type StreamSegment } from '../base/segment.ts'
+import type { BucketState } from './bucket.ts'
 import type { PartitionCharges } from './charges.ts'
 import type { CleaningState } from './cleaning.ts'
 import type { CompactedMessages, CompactedRow } from './compacted.ts'
@@ -85,6 +86,9 @@ export class Partition {
   #sealedBytes = 0
   #growthBytes = 0
   #pages = 0
+  #offloadedPages = 0
+  /** Undefined until a segment of the partition is offloaded. */
+  #bucket: BucketState | undefined
   /** The creator of the stream, toward whose quotas the partition's ranges of offsets count. */
   creator = ''
 
@@ -387,6 +391,10 @@ export class Partition {
     return this.#pages
   }
 
+  get offloadedPages(): number {
+    return this.#offloadedPages
+  }
+
   /** When the oldest segment, or else the oldest range of the tail, was stored. Undefined if the partition is empty. */
   get oldest(): OldestPart | undefined {
     if (this.#segments.length > 0 || this.tail.ranges === 0) return this.#segments[0]
@@ -487,6 +495,17 @@ export class Partition {
     for (const segment of segments) this.#count(segment, 1)
   }
 
+  /** Sets, replaces or forgets the object of one of the partition's segments. It deletes no object. */
+  setObject(bucket: BucketState, segment: StreamSegment, object: SegmentObject | undefined): StreamSegment {
+    const { object: former, ...local } = segment
+    const changed = object === undefined ? local : { ...local, object }
+    this.#bucket = bucket
+    this.replaceSegments([segment], [changed])
+    if (former !== undefined) bucket.count(former, -1)
+    if (object !== undefined) bucket.count(object, 1)
+    return changed
+  }
+
   /** Ends the use of `compacted`. Its rows stay readable through the placeholder, until they are sealed. */
   beginMigration(placeholder: StreamSegment): void {
     const { rows, first } = this.compacted!
@@ -507,6 +526,7 @@ export class Partition {
     if (passed > 0) {
       for (const segment of this.#segments.splice(0, passed)) {
         this.#count(segment, -1)
+        this.#bucket?.release(segment)
         if (isPlaceholder(segment)) this.unmigrated = undefined
       }
     }
@@ -523,10 +543,11 @@ export class Partition {
     if (offset > this.tail.first) this.tail.drop(this.tail.numberAt(offset))
   }
 
-  #count({ bytes, pages, growthBytes = 0 }: StreamSegment, change: 1 | -1): void {
+  #count({ bytes, pages, growthBytes = 0, object }: StreamSegment, change: 1 | -1): void {
     this.#sealedBytes += change * bytes
     this.#growthBytes += change * growthBytes
     this.#pages += change * pages
+    if (object !== undefined) this.#offloadedPages += change * pages
   }
 
   /** Returns the first segment for which `holds` is false. `holds` must be true for a prefix of the segments. */

@@ -5,6 +5,7 @@
 
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { GroupStats, StreamCounts, StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
+import type { StreamSegment } from '../base/segment.ts'
 import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
 import { consumerGroupCursor, consumerGroupStats } from '../queries/consumer-groups.ts'
@@ -90,9 +91,13 @@ export class StreamsView extends View {
   /** All streams, in the order in which they were made. */
   readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
   /** The segments of all streams. */
-  readonly segments = this.query(({ streams }) =>
-    [...streams.values()].flatMap(({ partitions }) => partitions.flatMap(({ segments }) => segments)),
-  )
+  readonly segments = this.query(({ streams }) => {
+    // There may be 200,000 segments, and `flatMap` is several times slower than these loops.
+    const all: StreamSegment[] = []
+    for (const { partitions } of streams.values())
+      for (const { segments } of partitions) for (const segment of segments) all.push(segment)
+    return all
+  })
 
   get count(): number {
     return this.state.streams.size

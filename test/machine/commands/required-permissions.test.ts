@@ -31,6 +31,7 @@ const forwarding = (deadLetter: object, more = {}) => ({
 const rows: readonly (readonly [command: object, insufficient: UserRights, missing: UserRights])[] = [
   [{ type: 'addVirtualHost', virtualHost: 'w' }, { manage: true }, { admin: true }],
   [{ type: 'removeVirtualHost', virtualHost: 'v' }, { manage: true }, { admin: true }],
+  [{ type: 'setBucket', url: 's3://bucket' }, { manage: true }, { admin: true }],
   [{ type: 'setLimit', limit: 'partitions', value: 100 }, { manage: true }, { admin: true }],
   [{ type: 'deleteQueue', queue: 'q', sources: ['other'] }, OWN, { configure: ALL }],
   [{ type: 'declareStream', stream: 'new', retention: {}, bind: ['t'] }, { ...OWN, subscribe: ALL }, { write: ALL }],
@@ -68,6 +69,13 @@ for (const [command, insufficient, missing] of rows) {
     expect(codeOf(ann.control(command as ControlCommand))).toBe('ok')
   })
 }
+
+it('accepting the loss of an object needs admin', () => {
+  const { ann, grant } = scene({ manage: true })
+  expect(codeOf(ann.control({ type: 'acceptObjectLoss', key: 'k' }))).toBe('Forbidden')
+  grant({ admin: true })
+  expect(codeOf(ann.control({ type: 'acceptObjectLoss', key: 'k' }))).toBe('NotFound')
+})
 
 it('committing an offset needs read for its stream', () => {
   const { ann } = scene({ read: ['g'] })

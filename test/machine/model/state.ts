@@ -28,13 +28,17 @@ export const PRODUCER_COMMANDS = [
 export type ProducerCommand = Extract<ControlCommand, { readonly type: (typeof PRODUCER_COMMANDS)[number] }>
 /** Simulated consumers send these (test/machine/kafka/groups/consumers.ts). */
 export const CONSUMER_PROTOCOL_COMMANDS = ['reconcileGroupMember', 'releaseGroupMember'] as const
+/** These are mixed into the logs of producers (test/machine/streams/random-bucket.ts). */
+export const BUCKET_COMMANDS = ['setBucket', 'acceptObjectLoss'] as const
 export type ModelCommand = Exclude<
   ControlCommand,
-  ProducerCommand | { readonly type: (typeof CONSUMER_PROTOCOL_COMMANDS)[number] }
+  ProducerCommand | { readonly type: (typeof CONSUMER_PROTOCOL_COMMANDS | typeof BUCKET_COMMANDS)[number] }
 >
 
 export function isModelCommand(command: ControlCommand): command is ModelCommand {
-  return ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS].some((type) => type === command.type)
+  return ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS].some(
+    (type) => type === command.type,
+  )
 }
 
 export interface ModelMessage {

@@ -13,7 +13,7 @@ import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
-import { CONSUMER_PROTOCOL_COMMANDS, NO_SESSION, PRODUCER_COMMANDS } from '../model/state.ts'
+import { BUCKET_COMMANDS, CONSUMER_PROTOCOL_COMMANDS, NO_SESSION, PRODUCER_COMMANDS } from '../model/state.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf, type TestFrame } from '../support/frames.ts'
@@ -282,7 +282,10 @@ function acceptedRows(): string[] {
   const changeable = Object.entries(queueSettings).flatMap(([name, { isFixed }]) => (isFixed ? [] : [name]))
   return [
     ...commandTypes
-      .filter((type) => ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS].some((each) => each === type))
+      .filter(
+        (type) =>
+          ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS].some((each) => each === type),
+      )
       .map((type) => `command ${type} type`),
     ...Object.entries(commandRows).flatMap(([type, row]) =>
       texts(`command ${type}`, ['type', ...Object.keys(row(draw))]),

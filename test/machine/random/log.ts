@@ -222,9 +222,9 @@ function drawReport(random: Chooser, outcome: keyof typeof SettleOutcome): JobRe
   }
 }
 
-/** The cleaner's commands are drawn with the producers (kafka/producers/cleaner.ts), which have the compacted streams. */
+/** The commands of the cleaner and for the bucket are drawn with the producers (kafka/producers/mixed-log.ts). */
 type NodeRows = {
-  readonly [T in Exclude<NodeCommand['type'], CleanerStep['type']>]: (
+  readonly [T in Exclude<NodeCommand['type'], CleanerStep['type'] | 'folderChosen' | 'offloaded' | 'objectsDeleted'>]: (
     model: Model,
     random: Chooser,
   ) => Fields<Extract<NodeCommand, { type: T }>> | undefined

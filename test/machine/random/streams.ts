@@ -66,8 +66,9 @@ export const streamRows: Rows<StreamCommand> = {
       ifAbsent: random.maybe(0.3, true, true, false),
       mustBeNew: random.maybe(0.1, true, false),
       validateOnly: random.maybe(0.06, true, false),
-      // Only the logs of producers (test/machine/kafka/producers/) have compacted streams.
+      // Only the logs of producers (test/machine/kafka/producers/) have compacted or offloaded streams.
       compacted: random.maybe(0.1, false),
+      offload: keys === false ? false : undefined,
       config: random.maybe(0.3, '', 'a=1'),
       partitions: random.maybe(hasKeys ? 0.1 : 0.5, 1, 2, 2, 3, 3, 5, 0),
       segmentBytes: random.maybe(0.5, 16_384, 16_384, 20_000, 128 * 1024 * 1024, 16_383),

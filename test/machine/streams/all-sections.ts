@@ -1,7 +1,7 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
  * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
- * a message that counts toward a quota, and a stream that is no longer compacted.
+ * a message that counts toward a quota, a stream that is no longer compacted, and a bucket with a pending deletion.
  */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
@@ -20,10 +20,13 @@ export const SHARING_SECTIONS = [
   Section.retentionGrace,
   Section.partitionCharges,
   Section.partitionWriters,
+  Section.bucket,
+  Section.objectDeletions,
   Section.gapBlocks,
 ]
 
 const commands: ControlCommand[] = [
+  { type: 'setBucket', url: 's3://bucket' },
   { type: 'declareStream', stream: 'archive', retention: {} },
   { type: 'addStreamReader', stream: 'archive', reader: 1, name: 'r' },
   { type: 'configureQueue', queue: 'archived', settings: { ttlMs: 0, deadLetter: 'archive' } },
@@ -64,6 +67,8 @@ export function withSharing(checkpoint: Restart): Restart {
       topics: ['#later'],
       attributes: [{ deliverAtMs: machine.wallMs + 86_400_000 }],
     },
+    { kind: 'node', command: { type: 'folderChosen', folder: 'f' } },
+    { kind: 'node', command: { type: 'offloaded', bucket: 'bucket', key: 'f/1-0-0-0.seg.a', pages: 1, bytes: 9 } },
   ]
   const payer = generateId(index, frames.length)
   frames.push(opening(10, 'payer'), {

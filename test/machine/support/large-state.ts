@@ -142,6 +142,9 @@ export function largeState(size: number) {
     })),
     reportPositions: [{}],
     setLimit: [{ limit: 'redisKeys', value: 1_000_000 }],
+    setBucket: [{ url: 's3://bucket' }],
+    // This state has no object. The command finds its segment by a binary search.
+    acceptObjectLoss: [],
     limitChannel: [{ channel: 1, prefetch: 1 }],
     declareQueue: [{ queue: 'new' }],
     pauseQueue: [{ queue: 'busy' }],

@@ -2,13 +2,14 @@
 
 import { isPlaceholder, isSegmentName } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
+import { startOffloading } from '../../lifecycle/offloading.ts'
 import { type State, Stream } from '../../state/state.ts'
 import { chargesOf, recountStream } from '../../state/usage/streams.ts'
 import { OffsetList } from '../../stream/offset-list.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { type Found, flatMap, map } from '../capture-steps.ts'
-import { allOf, integer, real, since, streamById, streamByName, text, timer } from '../columns.ts'
+import { allOf, flag, integer, real, since, streamById, streamByName, text, timer } from '../columns.ts'
 import { ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Sections, table } from '../table.ts'
@@ -62,6 +63,7 @@ export const streamSections = {
       segmentBytes: integer,
       ...allOf(['ageCheck', 'machineDelay', 'wallDelay'], timer),
       refusesStoredUntilMs: since(6, real, 0),
+      offload: since(6, flag, false),
     },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
@@ -77,6 +79,7 @@ export const streamSections = {
           ...retention,
           ...timers,
           refusesStoredUntilMs,
+          offload: stream.offload,
         }
       }),
     restore({ name, creator, id, ageMs, bytes, count, ageCheck, machineDelay, wallDelay, ...fields }, into) {
@@ -90,6 +93,7 @@ export const streamSections = {
       into.delayTimers.set(stream, { machine: machineDelay, wall: wallDelay })
       streams.set(id, stream)
       state.streams.set(name, stream)
+      if (stream.offload) startOffloading(state, stream)
       state.users.queues.add(creator, 1)
     },
   }),
@@ -125,15 +129,39 @@ export const streamSections = {
       expansionBytes: since(6, integer, 0),
       messages: since(6, real, Number.POSITIVE_INFINITY),
       growthBytes: since(6, integer, 0),
+      objectKey: since(6, text, ''),
+      objectBytes: since(6, integer, 0),
+      isLost: since(6, flag, false),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          return { expansionBytes: 0, growthBytes: 0, messages: Number.POSITIVE_INFINITY, ...segment, ...at }
+          const { key: objectKey = '', bytes: objectBytes = 0, isLost = false } = segment.object ?? {}
+          return {
+            expansionBytes: 0,
+            growthBytes: 0,
+            messages: Number.POSITIVE_INFINITY,
+            objectKey,
+            objectBytes,
+            isLost,
+            ...segment,
+            ...at,
+          }
         }),
       ),
-    restore({ stream, partition: number, expansionBytes, growthBytes, messages, ...columns }, { references }) {
+    restore(row, { references, state }) {
+      const {
+        stream,
+        partition: number,
+        expansionBytes,
+        growthBytes,
+        messages,
+        objectKey,
+        objectBytes,
+        isLost,
+        ...columns
+      } = row
       const segment = {
         ...columns,
         ...(expansionBytes > 0 && { expansionBytes }),
@@ -146,7 +174,9 @@ export const streamSections = {
       ensure(isSegmentName(name) && isInPlace, 'a segment of a stream is invalid')
       partition.putSegment(segment)
       if (isPlaceholder(segment)) partition.unmigrated = new OffsetList()
-      references.segments.push(segment)
+      ensure(objectKey === '' || stream.offload, 'a stream without offloading has an object')
+      const object = { key: objectKey, bytes: objectBytes, isLost }
+      references.segments.push(objectKey === '' ? segment : partition.setObject(state.bucket, segment, object))
     },
   }),
   streamRanges: {

@@ -15,6 +15,7 @@ import { releaseDedupIds } from '../../delivery/dedup.ts'
 import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
+import { releaseObjects, startOffloading } from '../../lifecycle/offloading.ts'
 import { deleteQueue, isWanted } from '../../lifecycle/queues.ts'
 import { identityOf, limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
@@ -29,6 +30,7 @@ import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDe
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
 import { deletionRejection } from '../settings.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
+import { offloadRejection, wantsOffload } from './bucket.ts'
 import { applyKeyLimits, keyLimitsOf, reservedBy } from './keys.ts'
 import { lockOutByCompaction, lockOutByPartitions } from './readers.ts'
 
@@ -63,6 +65,10 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
   const keyLimits = keyLimitsOf(state, known, fields)
   if ('code' in keyLimits) return keyLimits
+  const isCompacted = known === undefined ? fields.compacted === true : known.kind === 'compacted'
+  const offloads = known?.offload || wantsOffload(state, fields)
+  const unfit = offloads && offloadRejection(state, name, { isCompacted, hasKeys: keyLimits.maxKeys > 0 })
+  if (unfit) return unfit
   const morePartitions = Math.max(0, partitions - (known?.partitions.length ?? 0))
   const most = clusterLimit(state, 'partitions')
   if (morePartitions > 0 && partitionCount(state) + morePartitions > most) {
@@ -92,7 +98,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   state.streamTotals.partitions += morePartitions
-  setCompacted(state, stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
+  setCompacted(state, stream, isCompacted)
+  if (offloads) startOffloading(state, stream)
   applyKeyLimits(stream, keyLimits)
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
@@ -164,6 +171,11 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   if (!isConfig(config)) return invalidConfig
   if (formerConfig !== stream.config) return conflict(`the settings of '${name}' have changed meanwhile`)
   if (isCompacted && (fields.retention as RetentionLimits).count !== undefined) return noCount(name)
+  if (stream.offload && fields.offload === false)
+    return precondition(`the offloading of '${name}' cannot be turned off`)
+  const offloads = stream.offload || wantsOffload(context.state, fields)
+  const unfit = offloads && offloadRejection(context.state, name, { isCompacted, hasKeys: stream.maxKeys > 0 })
+  if (unfit) return unfit
   if (isCompacted !== (stream.kind === 'compacted')) {
     const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
     const refusal = lockOut ?? kindChangeRejection(context.state, stream)
@@ -178,6 +190,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
     setCompacted(context.state, stream, isCompacted)
     context.state.timers.stop(stream.ageCheck)
   }
+  if (offloads) startOffloading(context.state, stream)
   const rejection = changeRetention(context.state, stream, fields.retention, isCompacted ? [] : caller.names)
   if (rejection === undefined) stream.config = config
   return rejection
@@ -286,6 +299,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.protocols.beforeDeletion(state, stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
+  releaseObjects(state, stream)
   state.streamTotals.partitions -= stream.partitions.length
   state.users.queues.add(stream.creator, -1)
   state.walked += uncountStream(state, stream)

@@ -36,6 +36,7 @@ export function definedStreams(state: State): DefinedStream[] {
       ...(stream.keys !== undefined && !stream.usage.reservesKeys && { keys: true }),
       ...(stream.kind === 'store' && stream.usage.reservesBytes && { maxBytes: stream.maxBytes }),
       ...(stream.kind === 'compacted' && { compacted: true }),
+      ...(stream.offload && { offload: true }),
       ...(stream.config !== '' && { config: stream.config }),
       ...(sources.length > 0 && { boundTo: sources }),
       // Sort the arguments, because a node that was restored from a checkpoint has them in a different order.

@@ -8,7 +8,7 @@ import {
   type StreamInfo,
   type StreamMetadata,
 } from '../../../../wire/model/stream.ts'
-import { isPlaceholder, type StreamSegment } from '../../base/segment.ts'
+import { isPlaceholder, PAGE_BYTES, type StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
 import { expansionOf } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
@@ -52,6 +52,7 @@ export function metadataOf(stream: Stream): StreamMetadata {
     retention: limitsOf(retention),
     isCompacted: kind === 'compacted',
     isStore,
+    ...(stream.offload && { offload: true }),
     config,
     protocol: defaults?.protocol,
     isBindingMissing,
@@ -83,6 +84,9 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     ...(maxKeys > 0 && { keys: compacted?.values ?? keys!.rows.size, maxKeys }),
     ...(maxBytes > 0 && { maxBytes }),
     ...(stream.kind === 'compacted' && { isCompacted: true }),
+    ...(stream.offload && {
+      offloadedBytes: partitions.reduce((sum, each) => sum + each.offloadedPages * PAGE_BYTES, 0),
+    }),
     ...(partitions.some(({ cleaning }) => cleaning?.isActive && cleaning.completeFrom > 0) && {
       completeFrom: partitions.map(({ cleaning }) => cleaning!.completeFrom),
     }),

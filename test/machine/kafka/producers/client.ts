@@ -206,6 +206,7 @@ export class ProducerClient {
         retention: this.#changesStreams ? drawRetention(random) : {},
         compacted: outline.isCompacted !== (this.#changesStreams && random.chance(0.3)),
         config: random.oneOf('', 'a=1', 'b=2'),
+        offload: this.#changesStreams ? random.maybe(0.3, true, false) : undefined,
         defaults: random.maybe(0.5, { protocol: 'kafka', names: ['ageMs'] as const }),
         formerConfig: random.maybe(0.15, 'other') ?? outline.config,
         validateOnly: random.maybe(0.15, true, false),

@@ -15,6 +15,7 @@ import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import { expectEqual } from '../../../support/equal.ts'
 import { brokenInvariants } from '../../invariants/invariants.ts'
 import { type LogEntry, randomOf } from '../../random/log.ts'
+import { RandomBucket } from '../../streams/random-bucket.ts'
 import { type Applied, entriesOf } from '../../support/beside-model.ts'
 import { encodeFrameFor, type TestFrame } from '../../support/frames.ts'
 import { Consumers } from '../groups/consumers.ts'
@@ -40,23 +41,33 @@ export function withRandomProducers(log: readonly LogEntry[], missing: Set<unkno
     expectEqual(machine.inspect(brokenInvariants), [])
   }
   const [first, ...others] = entriesOf(log, 1)
-  const [session, consuming, other] = [0, 1, 2].map((i) => generateId(1, frameCount(viewOf(first!)) + i)) as [
-    number,
-    number,
-    number,
-  ]
+  const [session, consuming, offloading, other] = [0, 1, 2, 3].map((i) =>
+    generateId(1, frameCount(viewOf(first!)) + i),
+  ) as [number, number, number, number]
   // The log begins with a queue that is bound to all topics. While it is, no stream accepts a stored batch.
   const command = { type: 'unbind', queue: 'b.c', pattern: '#' } as const
   const unbinding = { kind: 'control', session: other, epoch: other, sequence: 1, seen: 0, command } as const
-  apply(first!, random.chance(0.5) ? [OPENING, opening(21), opening(20), unbinding] : [OPENING, opening(21)])
+  apply(
+    first!,
+    random.chance(0.5)
+      ? [OPENING, opening(21), opening(22), opening(20), unbinding]
+      : [OPENING, opening(21), opening(22)],
+  )
   const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y', 'own'], true)
   const consumers = new Consumers(randomOf(log), () => machine, ['s', 'b.s', 'x.y', 'own'])
+  const bucket = new RandomBucket(randomOf(log), machine, offloading)
   let sequence = 0
   for (const entry of others) {
     const frames = random.chance(0.7) ? client.draw() : []
     const { command, onOutcome } = consumers.draw()
     const stamp = { session: consuming, epoch: consuming, seen: sequence, sequence: ++sequence }
-    apply(entry, [...frames, { kind: 'control', ...stamp, command }, ...drawCleanerFrames(random, machine)])
+    apply(entry, [
+      ...frames,
+      { kind: 'control', ...stamp, command },
+      ...drawCleanerFrames(random, machine),
+      ...bucket.draw(),
+    ])
+    for (const reached of bucket.check()) missing.delete(reached)
     for (const effect of effects.at(-1)!) {
       missing.delete(effect.type)
       if (effect.type === 'outcome' && effect.to.session === consuming) onOutcome(effect.outcome.code)

@@ -5,6 +5,7 @@ import { Chooser } from '../../random/draws.ts'
 import { randomLog, randomOf } from '../../random/log.ts'
 import { overload } from '../../random/overload.ts'
 import { applyWithRestarts, type Restart } from '../../random/restarts.ts'
+import { BUCKET_CASES } from '../../streams/random-bucket.ts'
 import { PRODUCER_SECTIONS, withProducers } from './all-sections.ts'
 import { ProducersBesideModel } from './beside-model.ts'
 import { withRandomProducers } from './mixed-log.ts'
@@ -41,7 +42,7 @@ it('Readers, groups, queues and compacted streams get exactly the committed mess
 })
 
 it('Producers among all other features break no invariant, and restarts change nothing', () => {
-  const missing = new Set<unknown>([...ACCEPTED, ...PRODUCER_SECTIONS, 'rewrite'])
+  const missing = new Set<unknown>([...ACCEPTED, ...BUCKET_CASES, ...PRODUCER_SECTIONS, 'rewrite'])
   let last: Restart | undefined
   const property = fc.property(randomLog, (log) => {
     const restarts = applyWithRestarts(withRandomProducers(log, missing), randomOf(log), true)

@@ -1,0 +1,44 @@
+/** Turns offloading on for a stream, finds the segments of such streams, and releases their objects. */
+import type { StreamSegment } from '../base/segment.ts'
+import type { State, Stream } from '../state/state.ts'
+import type { Partition } from '../stream/partition.ts'
+
+export interface LocatedSegment {
+  readonly stream: Stream
+  readonly number: number
+  readonly partition: Partition
+  readonly segment: StreamSegment
+}
+
+export function startOffloading(state: State, stream: Stream): void {
+  stream.offload = true
+  state.offloadingStreams.set(stream.id, stream)
+}
+
+/** Finds a segment by its name, which has its stream, partition and first offset. Only for streams with `offload`. */
+export function locateSegment({ offloadingStreams }: State, name: string): LocatedSegment | undefined {
+  if (offloadingStreams.size === 0) return undefined
+  const [id = 0, number = 0, first = 0] = name.split('-', 3).map(Number)
+  const stream = offloadingStreams.get(id)
+  const partition = stream?.partitions[number]
+  const segment = partition?.segmentAt(first)
+  return segment?.name === name ? { stream: stream!, number, partition: partition!, segment } : undefined
+}
+
+/** Moves the objects of a deleted stream to the deletion list. */
+export function releaseObjects(state: State, stream: Stream): void {
+  if (!state.offloadingStreams.delete(stream.id)) return
+  for (const { segments } of stream.partitions) {
+    for (const segment of segments) state.bucket.release(segment)
+    state.walked += segments.length
+  }
+}
+
+/** Makes all segments local, for the restore of a backup that has their pages. */
+export function forgetObjects({ bucket, offloadingStreams }: State): void {
+  for (const { partitions } of offloadingStreams.values()) {
+    for (const partition of partitions) {
+      for (const segment of partition.segments) partition.setObject(bucket, segment, undefined)
+    }
+  }
+}

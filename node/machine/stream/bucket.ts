@@ -1,0 +1,85 @@
+/**
+ * The replicated state of the bucket: its address, the totals of its objects, and the objects to be deleted. The live
+ * objects are in the rows of their segments. Together they are the only catalogue of the bucket.
+ */
+import { DELETE_AFTER_MS } from '../../../wire/model/management/bucket.ts'
+import type { SegmentObject, StreamSegment } from '../base/segment.ts'
+
+export interface Deletion {
+  readonly key: string
+  readonly bytes: number
+  /** In machine time. */
+  readonly dueMs: number
+}
+
+export class BucketState {
+  /** Empty while the cluster has no bucket. */
+  name = ''
+  prefix = ''
+  /** The cluster writes and deletes only in this folder. Empty until a leader has chosen it, also after a restore. */
+  folder = ''
+  deleteAfterMs: number = DELETE_AFTER_MS.initial
+  /** No new deletion is due before this time, since backups may rely on a former, longer delay. */
+  keepUntilMs = 0
+  /** By key, in the order of their due times. */
+  readonly deletions = new Map<string, Deletion>()
+  readonly totals = { objects: 0, objectBytes: 0, deletionBytes: 0, borrowed: 0, lost: 0 }
+  readonly #clock: { readonly timeMs: number }
+
+  constructor(clock: { readonly timeMs: number }) {
+    this.#clock = clock
+  }
+
+  /** The beginning of all keys in the cluster's own folder. */
+  get path(): string {
+    return `${this.prefix}${this.folder}/`
+  }
+
+  owns(key: string): boolean {
+    return this.folder !== '' && key.startsWith(this.path)
+  }
+
+  /** Whether the object is in the folder of another cluster, and is still to be copied. */
+  isBorrowed({ key, isLost }: SegmentObject): boolean {
+    return !isLost && !this.owns(key)
+  }
+
+  count(object: SegmentObject, change: 1 | -1): void {
+    const { totals } = this
+    totals.objects += change
+    totals.objectBytes += change * object.bytes
+    if (object.isLost) totals.lost += change
+    if (this.isBorrowed(object)) totals.borrowed += change
+  }
+
+  /** Call it when the segment has left the state. */
+  release({ object }: StreamSegment): void {
+    if (object === undefined) return
+    this.count(object, -1)
+    this.deleteLater(object)
+  }
+
+  deleteLater({ key, bytes }: SegmentObject): void {
+    if (!this.owns(key)) return
+    this.addDeletion({ key, bytes, dueMs: Math.max(this.#clock.timeMs + this.deleteAfterMs, this.keepUntilMs) })
+  }
+
+  addDeletion(deletion: Deletion): void {
+    this.deletions.set(deletion.key, deletion)
+    this.totals.deletionBytes += deletion.bytes
+  }
+
+  removeDeletion(key: string): void {
+    this.totals.deletionBytes -= this.deletions.get(key)?.bytes ?? 0
+    this.deletions.delete(key)
+  }
+
+  /** Leaves the folder and its deletions to the cluster that was backed up. All objects are borrowed from now on. */
+  leaveFolder(): void {
+    const { totals } = this
+    this.folder = ''
+    this.deletions.clear()
+    totals.deletionBytes = 0
+    totals.borrowed = totals.objects - totals.lost
+  }
+}

@@ -1,0 +1,73 @@
+/** Read-only access to the bucket, and to the segments of the streams that offload to it. */
+import { type BucketUsage, bucketUrlOf } from '../../../wire/model/management/bucket.ts'
+import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../base/segment.ts'
+import { locateSegment } from '../lifecycle/offloading.ts'
+import type { BucketState } from '../stream/bucket.ts'
+import type { Partition } from '../stream/partition.ts'
+import { View } from './view.ts'
+
+type Readable = 'name' | 'prefix' | 'folder' | 'path' | 'deleteAfterMs' | 'deletions' | 'totals' | 'isBorrowed'
+
+export class BucketView extends View {
+  /** The present row of the segment with this name, if its stream has `offload`. */
+  readonly segment = this.query((state, name: string) => locateSegment(state, name)?.segment)
+  /** The stream and the partition of such a segment. */
+  readonly placeOf = this.query((state, name: string) => {
+    const found = locateSegment(state, name)
+    return found && { stream: found.stream.name, partition: found.number }
+  })
+  /** The segment that has this offset of a partition, in the same stream as the segment with this name. */
+  readonly segmentAt = this.query((state, name: string, offset: number, partition?: number) => {
+    const found = locateSegment(state, name)
+    return found?.stream.partitions[partition ?? found.number]?.segmentAt(offset)
+  })
+  /** The offsets that the stream group with this id reads next. */
+  readonly offsetsOfGroup = this.query(({ groups }, id: number) => {
+    const { stream, cursor } = groups.get(id)!
+    return stream.partitions.map((_, number) => cursor.offsetOf(number))
+  })
+
+  /** Undefined if the cluster has no bucket. */
+  get current(): Readonly<Pick<BucketState, Readable>> | undefined {
+    const { bucket } = this.state
+    return bucket.name === '' ? undefined : bucket
+  }
+
+  usage(): BucketUsage | undefined {
+    const { current } = this
+    if (current === undefined) return undefined
+    let [offloadedBytes, waitingBytes] = [0, 0]
+    for (const { pages, offloadedPages, segments } of this.#partitions()) {
+      const last = segments.at(-1)
+      const openPages = last?.object === undefined ? (last?.pages ?? 0) : 0
+      offloadedBytes += offloadedPages * PAGE_BYTES
+      waitingBytes += (pages - offloadedPages - openPages) * PAGE_BYTES
+    }
+    const { folder, deleteAfterMs, totals, deletions } = current
+    const sizes = { ...totals, offloadedBytes, waitingBytes, deletions: deletions.size }
+    return { url: bucketUrlOf(current), folder, deleteAfterMs, ...sizes }
+  }
+
+  offloaded(): OffloadedSegment[] {
+    const all: OffloadedSegment[] = []
+    for (const { segments } of this.#partitions()) for (const each of segments) if (isOffloaded(each)) all.push(each)
+    return all
+  }
+
+  /** The segments without an object. The last segment of a partition may still grow. */
+  *unoffloaded(): Iterable<{ readonly segment: StreamSegment; readonly isLast: boolean }> {
+    for (const { segments, pages, offloadedPages } of this.#partitions()) {
+      // They are usually the newest ones, so the search from the end stops early.
+      for (let [i, left] = [segments.length - 1, pages - offloadedPages]; left > 0; i--) {
+        const segment = segments[i]!
+        if (segment.object !== undefined) continue
+        left -= segment.pages
+        yield { segment, isLast: i === segments.length - 1 }
+      }
+    }
+  }
+
+  *#partitions(): Iterable<Partition> {
+    for (const { partitions } of this.state.offloadingStreams.values()) yield* partitions
+  }
+}

@@ -1,0 +1,128 @@
+import { expect, it } from 'vitest'
+import type { StreamSegment } from '../../../node/machine/index.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { scene } from '../support/scene.ts'
+import { streamScene } from '../support/stream-scene.ts'
+import { codeOf, World } from '../support/world.ts'
+
+const DELAY_MS = 60_000
+const declaration = {
+  type: 'declareStream',
+  stream: 's',
+  retention: {},
+  bind: ['t'],
+  segmentBytes: 65_536,
+  offload: true,
+} as const
+
+/** The stream has one segment, which has room for another seal. */
+function bucketScene() {
+  const { world, client, publish } = streamScene()
+  const command = (given: ControlCommand) => codeOf(client.control(given))
+  command({ type: 'setBucket', url: 's3://acme/p', deleteAfterMs: DELAY_MS })
+  world.node({ type: 'folderChosen', folder: 'f' })
+  command(declaration)
+  const seal = () => publish([17_000])
+  seal()
+  const segments = () => world.machine.streams.segments()
+  const offload = ({ name, pages }: StreamSegment, suffix: string, more = {}) => {
+    const key = `p/f/${name}.${suffix}`
+    world.node({ type: 'offloaded', bucket: 'acme', key, pages, bytes: 100, ...more })
+    return key
+  }
+  const deletions = () => [...world.machine.bucket.current!.deletions.values()]
+  const keys = () => ({ live: segments().map(({ object }) => object?.key), due: deletions().map(({ key }) => key) })
+  return { world, command, seal, segments, offload, deletions, keys, first: segments()[0]! }
+}
+
+it('A segment that has grown during its upload refuses the object', () => {
+  const { first, seal, offload, keys } = bucketScene()
+  seal()
+  const key = offload(first, 'a')
+  expect(keys()).toEqual({ live: [undefined], due: [key] })
+})
+
+it('No seal extends an offloaded segment', () => {
+  const { first, seal, offload, segments } = bucketScene()
+  offload(first, 'a')
+  seal()
+  expect(segments().map(({ pages }) => pages)).toEqual([first.pages, first.pages])
+})
+
+it('A repeated command neither deletes the live object nor revives a deleted one', () => {
+  const { world, first, offload, keys } = bucketScene()
+  const a = offload(first, 'a')
+  offload(first, 'a')
+  expect(keys()).toEqual({ live: [a], due: [] })
+  const [b, c] = [offload(first, 'b'), offload(first, 'c', { formerKey: a })]
+  expect(keys()).toEqual({ live: [c], due: [b, a] })
+  world.node({ type: 'objectsDeleted', keys: [a, b, c] })
+  offload(first, 'a')
+  expect(keys()).toEqual({ live: [c], due: [a] })
+})
+
+it('An object in another bucket or folder is ignored', () => {
+  const { first, offload, keys } = bucketScene()
+  offload(first, 'a', { bucket: 'former' })
+  offload(first, 'a', { key: `p/g/${first.name}.a` })
+  expect(keys()).toEqual({ live: [undefined], due: [] })
+})
+
+it('A shorter delay takes effect when the former one has passed, and the bucket is fixed while it has objects', () => {
+  const { world, command, first, offload, deletions } = bucketScene()
+  const [key, startMs] = [offload(first, 'a'), world.timeMs]
+  expect(command({ type: 'setBucket', url: 's3://acme/p/', deleteAfterMs: 1_000 })).toBe('ok')
+  command({ type: 'deleteStream', stream: 's' })
+  world.advance(DELAY_MS)
+  const late = offload(first, 'b')
+  expect(deletions().map(({ dueMs }) => dueMs - startMs)).toEqual([DELAY_MS, DELAY_MS + 1_000])
+  expect(command({ type: 'setBucket', url: 's3://acme/q' })).toBe('Precondition')
+  world.node({ type: 'objectsDeleted', keys: [key, late] })
+  expect(command({ type: 'setBucket', url: 's3://acme/q' })).toBe('ok')
+})
+
+it('Offloading stays on, and excludes compaction and keys in both directions', () => {
+  const { world, command } = bucketScene()
+  const configure = {
+    type: 'configureStream',
+    stream: 's',
+    retention: {},
+    compacted: false,
+    config: '',
+    formerConfig: '',
+  } as const
+  command({ ...declaration, stream: 'empty' })
+  command({ ...declaration, stream: 'c', offload: false, compacted: true })
+  const refused: ControlCommand[] = [
+    { ...configure, offload: false },
+    { ...configure, compacted: true },
+    { ...declaration, stream: 'c' },
+    { ...declaration, stream: 'empty', offload: false, keys: true },
+    ...[{ keys: true }, { latest: true }, { compacted: true }].map((kind) => ({
+      ...declaration,
+      stream: 'new',
+      ...kind,
+    })),
+  ]
+  expect(refused.map(command)).toEqual(refused.map(() => 'Precondition'))
+  expect(
+    [
+      { ...declaration, offload: false },
+      { ...configure, stream: 'c', offload: true },
+    ].map(command),
+  ).toEqual(['ok', 'ok'])
+  expect(world.machine.definitions('', 9).streams!.map(({ offload }) => offload)).toEqual([true, true, true])
+})
+
+it('Offloading needs a bucket, and machine version 5 ignores the field', () => {
+  expect(codeOf(scene().client.control(declaration))).toBe('Precondition')
+  const { world, client } = scene(new World(), 5)
+  expect([codeOf(client.control(declaration)), world.machine.streams.metadata('s')!.offload]).toEqual(['ok', undefined])
+})
+
+it.each(['acme', 's3://A_b', 's3://acme//p', 's3://acme/../p', 's3://id:secret@acme', `s3://acme/${'p'.repeat(200)}`])(
+  '%s is no bucket',
+  (url) => {
+    expect(codeOf(scene().client.control({ type: 'setBucket', url }))).toBe('Validation')
+  },
+)

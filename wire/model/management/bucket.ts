@@ -1,0 +1,145 @@
+/** The bucket to which streams offload their segments: its address, its limits, and the reports about it. */
+
+/** The machine version that introduced the bucket. */
+export const BUCKET_VERSION = 6
+
+const DAY_MS = 86_400_000
+/** How long an object stays in the bucket after its segment was removed. */
+export const DELETE_AFTER_MS = { min: 1_000, initial: 3 * DAY_MS, max: 3_650 * DAY_MS } as const
+const PREFIX_CHARS_MAX = 200
+
+export interface BucketAddress {
+  readonly name: string
+  /** Empty, or ends with a slash. */
+  readonly prefix: string
+}
+
+/** Parses `s3://name/prefix`. Returns undefined if the value is no such address. */
+export function parseBucketUrl(url: unknown): BucketAddress | undefined {
+  if (typeof url !== 'string') return undefined
+  const [, name, path = ''] = /^s3:\/\/([a-z\d][a-z\d.-]{1,61}[a-z\d])(?:\/([\w./-]*))?$/.exec(url) ?? []
+  if (name === undefined) return undefined
+  const prefix = path === '' || path.endsWith('/') ? path : `${path}/`
+  // Proxies and stores normalize such paths, which would change the key.
+  return prefix.length > PREFIX_CHARS_MAX || /\/\.{0,2}\//.test(`/${prefix}`) ? undefined : { name, prefix }
+}
+
+export function bucketUrlOf({ name, prefix }: BucketAddress): string {
+  return `s3://${name}/${prefix}`.slice(0, -1)
+}
+
+/** Returns why these are no valid settings of a bucket. The text omits the URL, which might contain a secret. */
+export function bucketProblem(url: unknown, deleteAfterMs: unknown = DELETE_AFTER_MS.initial): string | undefined {
+  if (parseBucketUrl(url) === undefined) {
+    const name = 'a name of 3 to 63 lowercase letters, digits, dots and hyphens'
+    return `the bucket must be s3://name/prefix, with ${name}, and an optional prefix of fewer than ${PREFIX_CHARS_MAX} letters, digits and . _ - /`
+  }
+  const { min, max } = DELETE_AFTER_MS
+  const isValid =
+    Number.isInteger(deleteAfterMs) && (deleteAfterMs as number) >= min && (deleteAfterMs as number) <= max
+  return isValid ? undefined : `deleteAfterMs must be a whole number from ${min} to ${max}`
+}
+
+/** What the cluster keeps in its bucket. */
+export interface BucketUsage {
+  /** The bucket and the prefix, as `s3://name/prefix`. */
+  readonly url: string
+  /** The folder below the prefix that belongs to this cluster. Empty until the leader has chosen it. */
+  readonly folder: string
+  /** How long an object stays after its segment was removed, and so how long a referring backup is valid. */
+  readonly deleteAfterMs: number
+  /** The number of offloaded segments. Each is one object. */
+  readonly objects: number
+  /** The size of these objects, which are compressed. */
+  readonly objectBytes: number
+  /** The size of the offloaded segments before compression. */
+  readonly offloadedBytes: number
+  /** The size of the closed segments that are not offloaded yet. */
+  readonly waitingBytes: number
+  /** The number of objects that will be deleted when their delay has passed. */
+  readonly deletions: number
+  /** The size of the objects that will be deleted. */
+  readonly deletionBytes: number
+  /** After a restore: the number of objects that are still to be copied from the folder of the original cluster. */
+  readonly borrowed: number
+  /** The number of objects whose loss an operator has accepted. */
+  readonly lost: number
+}
+
+/** One member's access to the bucket. */
+export interface BucketMember {
+  /** The id of the member. */
+  readonly node: string
+  /** Why the member cannot use the bucket. Absent if it can. */
+  readonly problem?: string
+  /** The size of its local copies of offloaded segments. Absent if the member has not answered. */
+  readonly localBytes?: number
+  /** The number of objects that it has found missing or damaged. Absent if the member has not answered. */
+  readonly damaged?: number
+}
+
+/** The result of `admin.bucketStatus`. */
+export interface BucketStatus extends BucketUsage {
+  /** All members, sorted by id. */
+  readonly members: readonly BucketMember[]
+}
+
+/** An object that is missing, damaged or unreadable. */
+export interface BucketFault {
+  /** The key of the object in the bucket. */
+  readonly key: string
+  /** The stream whose messages the object holds. */
+  readonly stream: string
+  /** The partition of these messages. */
+  readonly partition: number
+  /** The offset of the first message. */
+  readonly first: number
+  /** The offset after the last message. */
+  readonly next: number
+  /** What is wrong with the object. */
+  readonly problem: string
+}
+
+/** The result of `admin.checkBucket`. */
+export interface BucketCheck {
+  /** The number of objects that were checked. Objects whose loss was accepted are left out. */
+  readonly objects: number
+  /** How many of them are missing, damaged or unreadable. */
+  readonly faulty: number
+  /** The first 1,000 of the faulty objects. */
+  readonly faults: readonly BucketFault[]
+  /** The number of objects in the cluster's folder that the cluster does not know, including the deleted ones. */
+  readonly orphans: number
+  /** The size of the orphans. */
+  readonly orphanBytes: number
+  /** How many orphans the check has deleted. */
+  readonly deletedOrphans: number
+}
+
+/** A node's requests to the store since its start. */
+export interface StoreCounts {
+  requests: number
+  errors: number
+  uploadedBytes: number
+  downloadedBytes: number
+}
+
+export interface BucketMetrics extends BucketUsage, Readonly<StoreCounts> {
+  readonly objectsMax: number
+  readonly localBytes: number
+  readonly damaged: number
+  readonly isUsable: boolean
+}
+
+/** Work that may outlast a query. The client repeats the query `bucketTask` with the same id until it has a result. */
+export type BucketTask =
+  /** Fails unless every member can write, read and delete an object at this URL. */
+  | { readonly kind: 'testAccess'; readonly url: string }
+  | { readonly kind: 'check'; readonly deleteOrphans: boolean; readonly full: boolean }
+  /** Fails unless the object is missing or damaged, and the members cannot replace it. */
+  | { readonly kind: 'confirmLoss'; readonly key: string }
+
+export interface TaskProgress {
+  readonly isDone: boolean
+  readonly result?: unknown
+}
