@@ -14,6 +14,7 @@ import { root, succeed } from './run.js'
 /** test/tidy/arrows.ts ensures that the two folders import no other one. */
 const FILES = ['dist/client', 'dist/wire', 'LICENSE']
 const DEPENDENCIES = ['msgpackr', 'nanoid', 'ws']
+const PEER_DEPENDENCIES = ['@opentelemetry/api']
 const ENTRY_POINTS = ['.', './opentelemetry', './package.json']
 const INHERITED = ['version', 'license', 'type', 'engines', 'main', 'types', 'sideEffects']
 
@@ -57,7 +58,8 @@ function clientManifest(full) {
     exports: pick(full.exports, ENTRY_POINTS),
     dependencies: pick(full.dependencies, DEPENDENCIES),
     // npm does not install this optional peer. Only `meshmq-client/opentelemetry` needs it.
-    ...pick(full, ['peerDependencies', 'peerDependenciesMeta']),
+    peerDependencies: pick(full.peerDependencies, PEER_DEPENDENCIES),
+    peerDependenciesMeta: pick(full.peerDependenciesMeta, PEER_DEPENDENCIES),
   }
 }
 

@@ -141,6 +141,9 @@ export const areas: readonly Area[] = [
   nodeArea('streams', 'machine record-batches storage peers replica checkpointing', {
     packages: { node: ['node/streams/page.ts', 'node/streams/cleaning'] },
   }),
+  nodeArea('bucket', 'machine storage peers streams', {
+    packages: { node: ['node/bucket'], aws4: ['node/bucket/s3'], 'lz4-napi': ['node/bucket/object-format.ts'] },
+  }),
   nodeArea('gateway', 'ws machine record-batches net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
@@ -148,7 +151,10 @@ export const areas: readonly Area[] = [
   }),
   nodeArea('backup', 'machine storage gateway checkpointing streams', { packages: { node: ['node'] } }),
   nodeArea('requests', 'ws machine peers replica gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
-  nodeArea('core', 'machine storage peers disk replica members gateway checkpointing streams admin backup requests'),
+  nodeArea(
+    'core',
+    'machine storage peers disk replica members gateway checkpointing streams bucket admin backup requests',
+  ),
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
   nodeArea('adapter-shared', 'net listeners', {
     folder: 'node/adapters/shared',
@@ -191,7 +197,7 @@ export const areas: readonly Area[] = [
   nodeArea(
     'server',
     'client storage net peers disk replica members gateway checkpointing admin backup requests core listeners offline ' +
-      'adapter-shared adapter-list',
+      'bucket adapter-shared adapter-list',
     {
       folder: 'node',
       packages: { node: ['node'], nanoid: ['node/server.ts'] },

@@ -1,0 +1,88 @@
+/** Finds the credentials for the bucket: in a file, through the AWS SDK's providers, or in the environment. */
+import { readFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import type { Clock } from '../../../raft/index.ts'
+import type { BucketOptions } from '../../config/bucket.ts'
+import { BucketError } from '../store.ts'
+
+/** The file is read again after this time, so that rotated credentials need no restart. */
+const REREAD_MS = 1_000
+const PROVIDER_PACKAGE = '@aws-sdk/credential-provider-node'
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+export interface Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly sessionToken?: string | undefined
+}
+
+export interface CredentialSource {
+  /** Names the source in error messages, which never contain the credentials themselves. */
+  readonly name: string
+  get(): Promise<Credentials>
+}
+
+export function credentialSource(options: BucketOptions, env: Environment, clock: Clock): CredentialSource {
+  if (options.credentials === 'aws') return fromProvider()
+  if (options.credentialsFile !== undefined)
+    return fromFile(options.credentialsFile, env.AWS_PROFILE || 'default', clock)
+  const name = 'the environment'
+  return { name, get: async () => credentialsIn(env, name) }
+}
+
+function credentialsIn(values: Environment, source: string): Credentials {
+  const [accessKeyId, secretAccessKey, sessionToken] = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY', 'SESSION_TOKEN'].map(
+    (name) => values[`AWS_${name}`]?.trim(),
+  )
+  if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey, sessionToken }
+  throw new BucketError(`no credentials: ${source} lacks AWS_ACCESS_KEY_ID or AWS_SECRET_ACCESS_KEY`)
+}
+
+function fromFile(path: string, profile: string, clock: Clock): CredentialSource {
+  const name = `the file ${path}`
+  const read = async () => {
+    const text = await readFile(path, 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
+      throw new BucketError(`no credentials: ${name} cannot be read (${code})`)
+    })
+    return credentialsIn(valuesOf(text, profile), name)
+  }
+  let last: { readonly atMs: number; readonly credentials: Promise<Credentials> } | undefined
+  return {
+    name,
+    get() {
+      if (last === undefined || clock.now() - last.atMs >= REREAD_MS) last = { atMs: clock.now(), credentials: read() }
+      return last.credentials
+    },
+  }
+}
+
+/** Reads the lines `name = value` of one profile, and those before the first profile. Names are made uppercase. */
+function valuesOf(text: string, profile: string): Environment {
+  const values: Record<string, string> = {}
+  let section = profile
+  for (const line of text.split('\n').map((each) => each.trim())) {
+    section = /^\[(.*)\]/.exec(line)?.[1]?.trim() ?? section
+    const [, name, , value] = /^(\w+)\s*=\s*(["']?)(.*)\2$/.exec(line) ?? []
+    if (name !== undefined && section === profile) values[name.toUpperCase()] = value!
+  }
+  return values
+}
+
+/** The provider caches the credentials of a role, and renews them before they expire. */
+function fromProvider(): CredentialSource {
+  let provider: (() => Promise<Credentials>) | undefined
+  return {
+    name: PROVIDER_PACKAGE,
+    async get() {
+      try {
+        provider ??= createRequire(import.meta.url)(PROVIDER_PACKAGE).defaultProvider()
+        return await provider!()
+      } catch (error) {
+        const { code, message } = error as NodeJS.ErrnoException
+        const cause = code === 'MODULE_NOT_FOUND' ? 'is not installed' : `has failed: ${message}`
+        throw new BucketError(`no credentials: the package ${PROVIDER_PACKAGE} ${cause}`)
+      }
+    },
+  }
+}

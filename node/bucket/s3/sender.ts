@@ -1,0 +1,181 @@
+/**
+ * Signs and sends the requests for one bucket. It retries those that Amazon's documentation of S3 calls temporary, and
+ * corrects the region and the clock when the store names the right ones.
+ */
+import aws4 from 'aws4'
+import type { Clock } from '../../../raft/index.ts'
+import { pause } from '../../base/clock.ts'
+import { type BucketOptions, isEndpoint, isRegion } from '../../config/bucket.ts'
+import { BucketError } from '../store.ts'
+import { type CredentialSource, type Credentials, credentialSource, type Environment } from './credentials.ts'
+import { exchange, type HttpResponse } from './http.ts'
+import { textOf } from './xml.ts'
+
+const ATTEMPTS_MAX = 4
+/** The pause before the second attempt is at most this long, and doubles for each further one. */
+const BACKOFF_MS = 100
+const THROTTLED_BACKOFF_MS = 400
+/** How long a read and a write may be without progress. A store may sync or copy an object before it responds. */
+const IDLE_MS = { read: 10_000, write: 60_000 }
+/** The limit for a listing or an error. A page of 1,000 of the longest keys fits. */
+const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024
+/** If a refused request was signed with a time that differs from the store's by more than this, the time is the cause. */
+const SKEW_MS_MAX = 4 * 60_000
+const TEMPORARY_STATUS = [408, 429, 500, 502, 503, 504]
+const TEMPORARY_CODES =
+  /^(InternalError|SlowDown|ServiceUnavailable|RequestTimeout|OperationAborted|BadDigest|IncompleteBody|ExpiredToken|TokenRefreshRequired)$/
+
+export interface S3Options {
+  readonly options: BucketOptions
+  readonly env: Environment
+  readonly clock: Clock
+  readonly wallNow: () => number
+  readonly random: () => number
+  /** Replaces the limits on the time without progress. */
+  readonly idleMs?: number
+}
+
+export interface S3Request<Result> {
+  readonly method: 'GET' | 'PUT' | 'DELETE'
+  readonly key: string
+  readonly query?: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly parts?: readonly Uint8Array[]
+  readonly responseBytes?: number
+  /** Returns the result, or undefined if the response is an error or is malformed. */
+  readonly read: (response: HttpResponse) => Result | undefined
+}
+
+interface Failure {
+  readonly text: string
+  readonly isMissing?: boolean
+  /** Undefined if another attempt would fail too. */
+  readonly backoffMs?: number | undefined
+  readonly location?: URL | undefined
+}
+
+export class Sender {
+  readonly #bucket: string
+  readonly #options: S3Options
+  readonly #credentials: CredentialSource
+  readonly #endpoint: string | undefined
+  #region: string | undefined
+  /** How far the store's clock is ahead of this node's. */
+  #skewMs = 0
+
+  constructor(bucket: string, settings: S3Options) {
+    const { options, env, clock } = settings
+    this.#bucket = bucket
+    this.#options = settings
+    this.#credentials = credentialSource(options, env, clock)
+    this.#endpoint = options.endpoint || env.AWS_ENDPOINT_URL_S3 || env.AWS_ENDPOINT_URL || undefined
+    this.#region = options.region || env.AWS_REGION || env.AWS_DEFAULT_REGION || (this.#endpoint && 'us-east-1')
+  }
+
+  async send<Result>(request: S3Request<Result>, signal: AbortSignal): Promise<Result> {
+    const { clock, random } = this.#options
+    let location: URL | undefined
+    for (let attempt = 1; ; attempt++) {
+      const url = location ?? this.urlOf(request)
+      const credentials = await this.#credentials.get()
+      const signed = { region: this.#region!, skewMs: this.#skewMs }
+      const response = await this.#exchange(url, request, credentials, signal).catch((error: Error) => error)
+      const result = response instanceof Error ? undefined : request.read(response)
+      if (result !== undefined) return result
+      const failure: Failure =
+        response instanceof Error
+          ? { text: response.message || String((response as NodeJS.ErrnoException).code), backoffMs: BACKOFF_MS }
+          : this.#failureOf(response, url, signed, credentials)
+      if (failure.backoffMs === undefined || attempt === ATTEMPTS_MAX || signal.aborted) {
+        const what = `${request.method} s3://${this.#bucket}/${request.key} at ${url.origin}`
+        throw new BucketError(`${what}: ${failure.text}`, failure.isMissing)
+      }
+      location = failure.location
+      await pause(clock, (failure.backoffMs * 2 ** (attempt - 1) * (1 + random())) / 2, signal)
+    }
+  }
+
+  /** Throws BucketError if the node's settings name no valid store. */
+  urlOf({ key, query }: Pick<S3Request<unknown>, 'key' | 'query'>): URL {
+    const [bucket, endpoint, region] = [this.#bucket, this.#endpoint, this.#region]
+    if (region === undefined) throw new BucketError('the node has neither the option bucket.endpoint nor bucket.region')
+    if (!isRegion(region)) throw new BucketError('AWS_REGION is not the name of a region')
+    const path = `/${encodeKey(key)}${query === undefined ? '' : `?${query}`}`
+    if (endpoint !== undefined) {
+      if (!isEndpoint(endpoint)) throw new BucketError('AWS_ENDPOINT_URL is not an HTTP URL without credentials')
+      return new URL(`${endpoint.replace(/\/$/, '')}/${bucket}${path}`)
+    }
+    const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
+    // Amazon's wildcard certificate does not match a bucket name with dots.
+    const url = bucket.includes('.') ? `https://${host}/${bucket}${path}` : `https://${bucket}.${host}${path}`
+    if (!URL.canParse(url)) throw new BucketError(`the bucket '${bucket}' has no valid host name`)
+    return new URL(url)
+  }
+
+  async #exchange(
+    url: URL,
+    request: S3Request<unknown>,
+    credentials: Credentials,
+    signal: AbortSignal,
+  ): Promise<HttpResponse> {
+    const { method, parts = [], responseBytes = 0 } = request
+    const { clock, wallNow, idleMs = method === 'PUT' ? IDLE_MS.write : IDLE_MS.read } = this.#options
+    const date = new Date(wallNow() + this.#skewMs).toISOString().replace(/[:-]|\.\d+/g, '')
+    const target = { service: 's3', region: this.#region!, method, host: url.host, path: url.pathname + url.search }
+    const { path, headers } = aws4.sign({ ...target, headers: { ...request.headers, 'X-Amz-Date': date } }, credentials)
+    const responseBytesMax = Math.max(responseBytes, DOCUMENT_BYTES_MAX)
+    return await exchange({ origin: url.origin, method, path, headers, parts, responseBytesMax, idleMs }, clock, signal)
+  }
+
+  #failureOf(
+    { status, headers, body }: HttpResponse,
+    url: URL,
+    signed: { readonly region: string; readonly skewMs: number },
+    credentials: Credentials,
+  ): Failure {
+    // The body of a 206 has messages, which must not reach a log.
+    const xml = status === 206 ? '' : body.toString()
+    const code = textOf(xml, 'Code') ?? ''
+    const said = [code || 'unexpected response', textOf(xml, 'Message')].filter(Boolean).join(': ')
+    const source =
+      status === 401 || status === 403 || /Token/.test(code) ? ` (credentials from ${this.#credentials.name})` : ''
+    const text = `${status} ${redacted(said, credentials).slice(0, 300)}${source}`
+    const region = headers['x-amz-bucket-region'] ?? textOf(xml, 'Region')
+    if ([301, 307, 400].includes(status) && isRegion(region) && region !== signed.region) {
+      this.#region = region
+      return { text, backoffMs: 0 }
+    }
+    if (status >= 300 && status < 400) return redirected(text, url, headers.location)
+    const skewMs = Date.parse(textOf(xml, 'ServerTime') ?? headers.date ?? '') - this.#options.wallNow()
+    if ((status === 400 || status === 403) && Math.abs(skewMs - signed.skewMs) > SKEW_MS_MAX) {
+      this.#skewMs = skewMs
+      return { text, backoffMs: 0 }
+    }
+    if (status === 429 || code === 'SlowDown') return { text, backoffMs: THROTTLED_BACKOFF_MS }
+    const isTemporary = TEMPORARY_STATUS.includes(status) || TEMPORARY_CODES.test(code) || (status < 300 && code === '')
+    // A 404 without this code may come from a missing bucket, or from a proxy.
+    return { text, isMissing: code === 'NoSuchKey', backoffMs: isTemporary ? BACKOFF_MS : undefined }
+  }
+}
+
+export function encodeKey(key: string): string {
+  return key.split('/').map(encodeURIComponent).join('/')
+}
+
+/** A request carries messages and a session token. So a redirect is followed only on the same host, or within S3. */
+function redirected(text: string, from: URL, target: string | undefined): Failure {
+  if (target === undefined || !URL.canParse(target, from.href)) return { text }
+  const location = new URL(target, from)
+  const isAtAmazon = ({ hostname }: URL) => /(^|\.)s3[\w-]*(\.[\w-]+)?\.amazonaws\.com(\.cn)?$/.test(hostname)
+  const isSameStore = location.hostname === from.hostname || (isAtAmazon(from) && isAtAmazon(location))
+  if (isSameStore && location.protocol === from.protocol) return { text, backoffMs: 0, location }
+  return { text: `${text}; the redirect to ${location.origin} is not followed: make that the endpoint` }
+}
+
+/** Stores quote the credentials of a refused request. */
+function redacted(text: string, { accessKeyId, secretAccessKey, sessionToken }: Credentials): string {
+  return [sessionToken, secretAccessKey, accessKeyId].reduce<string>(
+    (rest, secret) => (secret ? rest.replaceAll(secret, '[redacted]') : rest),
+    text,
+  )
+}

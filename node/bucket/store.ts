@@ -1,0 +1,37 @@
+/** The five calls that a node makes to an object store. s3/client.ts implements them, and so does the simulator. */
+
+/** Every call rejects with BucketError, also when its signal is aborted. */
+export interface ObjectStore {
+  put(key: string, parts: readonly Uint8Array[], signal: AbortSignal): Promise<void>
+  /** Reads `length` bytes from `position` on. Returns fewer only if the object ends before. */
+  get(key: string, position: number, length: number, signal: AbortSignal): Promise<Uint8Array>
+  copy(fromKey: string, toKey: string, signal: AbortSignal): Promise<void>
+  /** Succeeds if there is no such object. */
+  delete(key: string, signal: AbortSignal): Promise<void>
+  /** Yields the objects whose keys have this prefix, page by page. */
+  list(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>
+}
+
+export interface ListedObject {
+  readonly key: string
+  readonly bytes: number
+  /** By the store's own clock. */
+  readonly ageMs: number
+}
+
+export class BucketError extends Error {
+  override readonly name = 'BucketError'
+  /** True if the store has answered, and the object is missing or damaged. Any other error says nothing about it. */
+  readonly isDamage: boolean
+
+  constructor(message: string, isDamage = false) {
+    super(message)
+    this.isDamage = isDamage
+  }
+}
+
+/** Returns a BucketError as a value. Rethrows any other error, which comes from a failed disk or a bug. */
+export function asBucketError(error: unknown): BucketError {
+  if (error instanceof BucketError) return error
+  throw error
+}
