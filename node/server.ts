@@ -20,6 +20,7 @@ import {
   type NodeStatus,
 } from './admin/index.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
+import { S3Client } from './bucket/s3/client.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
 import { type BaseNodeOptions, type NodeConfig, parseNodeOptions } from './config/config.ts'
@@ -202,6 +203,14 @@ export class Node {
       random: Math.random,
       generateClusterId: () => labelledClusterId(generateLabel(), nanoid()),
       generateNonce: () => nonces.next(),
+      openObjectStore: (bucket) =>
+        new S3Client(bucket, {
+          options: config.bucket ?? {},
+          env: process.env,
+          clock: systemClock,
+          wallNow: Date.now,
+          random: Math.random,
+        }),
       ownToken: this.#ownToken,
       isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),

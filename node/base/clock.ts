@@ -85,3 +85,11 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<vo
     signal.addEventListener('abort', end)
   })
 }
+
+/** Resolves with the promise's value, or with undefined after `ms`. */
+export function within<T>(clock: Clock, ms: number, promise: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.setTimer(ms, () => resolve(undefined))
+    promise.then(resolve, reject).finally(cancel)
+  })
+}

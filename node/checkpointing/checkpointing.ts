@@ -22,13 +22,14 @@ import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
 import { FetchClient } from './fetch-client.ts'
-import { InstallSource } from './install-source.ts'
+import { InstallSource, type InstallSourceOptions } from './install-source.ts'
 import { Installer } from './installer.ts'
 import { findLost, type LostEntries, otherMembers } from './lost-entries.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
+    Pick<InstallSourceOptions, 'answerBucket'>,
     Pick<
       CheckpointerOptions,
       'group' | 'capture' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
@@ -108,6 +109,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       entries: log,
       segments,
       references: () => this.#checkpointer.references,
+      answerBucket: options.answerBucket,
       appliedIndex: () => driver.status().appliedIndex,
       missing: (indexes) => this.#missing(indexes),
       send: (to, response) => void mesh.sendFetchResponse(to, response),
@@ -177,7 +179,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
    * node is installing, by a backup, or by a Redis reply.
    */
   pinnedSegments(): StreamSegment[] {
-    return [this.#checkpointer.references, ...this.#pinned()].flatMap(({ segments = [] }) => segments)
+    const lists = [this.#checkpointer.references, ...this.#pinned()].map(({ segments = [] }) => segments)
+    // For long lists, `concat` is far faster than `flat`.
+    return ([] as StreamSegment[]).concat(...lists)
   }
 
   /** The component that makes this node's checkpoints. A backup uses it to get a checkpoint of the present state. */

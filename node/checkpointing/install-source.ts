@@ -11,7 +11,13 @@
  */
 
 import type { Entry, LogIndex } from '../../raft/index.ts'
-import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuery, type FetchResponse } from '../peers/fetch-codec.ts'
+import {
+  type BucketQuery,
+  FETCH_BYTES_MAX,
+  type FetchAnswer,
+  type FetchQuery,
+  type FetchResponse,
+} from '../peers/fetch-codec.ts'
 import { DamagedCheckpointError } from '../storage/errors.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
@@ -28,6 +34,8 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   /** Entries that the current checkpoint refers to. */
   readonly references: () => References
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
+  /** Answers a query about the bucket. Without it, such a query gets no valid answer. */
+  readonly answerBucket?: ((query: BucketQuery) => Promise<FetchAnswer>) | undefined
   readonly appliedIndex: () => LogIndex
   /**
    * Resolves with those of the log entries that this node has lost. If the option is absent, peers are told of none.
@@ -100,6 +108,7 @@ export class InstallSource {
 
   #answer(from: string, query: FetchQuery): Promise<FetchAnswer> {
     if (query.what === 'chunk') return this.#chunk(from, query.mark, query.n)
+    if (query.what === 'bucket') return this.#options.answerBucket?.(query) ?? Promise.resolve({ what: 'gone' })
     if (query.what === 'incomplete') return Promise.resolve({ ...query, segments: this.#options.segments.incomplete })
     const pin = this.#pins.get(from)
     if (pin !== undefined) pin.lastUseMs = this.#options.clock.now()

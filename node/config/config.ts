@@ -5,6 +5,7 @@
  *
  * The CLI reads files, the environment and arguments, and passes the result as one object.
  */
+
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
@@ -13,6 +14,7 @@ import { adaptIfPino } from '../../wire/pino-adapter.ts'
 import { type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
 import { standardLogger } from '../logging/standard-logger.ts'
 import { type HostPort, isLoopbackHost, isOrigin, parseHostPort, withScheme } from './address.ts'
+import { type BucketOptions, bucketSchema } from './bucket.ts'
 import { MEMBERS_MAX } from './cluster-size.ts'
 import { describeUnknownOption } from './suggest-option.ts'
 
@@ -91,6 +93,8 @@ export interface BaseNodeOptions {
    * `ws://`. Flags: `--tls-cert`, `--tls-key`, `--tls-ca`, `--tls-plain`. Default: no TLS.
    */
   readonly tls?: TlsOptions | undefined
+  /** How this node reaches the bucket to which streams offload their segments. Default: as the `AWS_…` variables say. */
+  readonly bucket?: BucketOptions | undefined
   /**
    * A logger object, the lowest level to log as JSON on standard output, or `false` for no logging. Flag:
    * `--log-level`. Default: `warn`, and `info` for `meshmq start`.
@@ -202,7 +206,9 @@ interface AdapterConfig {
 }
 
 /** The options with every default filled in. */
-export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls' | 'accessKeySecret'>> {
+export interface NodeConfig
+  extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls' | 'accessKeySecret' | 'bucket'>> {
+  readonly bucket?: BucketOptions | undefined
   readonly listen: HostPort
   readonly accessKeySecret?: string | undefined
   /** The options of the enabled adapters, by adapter name. */
@@ -330,6 +336,7 @@ const schema = z.strictObject({
     .max(1024)
     .default([]),
   tls: tlsSchema.optional(),
+  bucket: bucketSchema.optional(),
   logger: z
     .union([z.custom<Logger>(isLogger), z.enum(logLevels), z.literal(false)], {
       error: `must be a logger, one of ${logLevels.join(', ')}, or false`,
@@ -420,12 +427,15 @@ function describeIssues(issues: readonly z.core.$ZodIssue[], adapters: KnownAdap
 
 /**
  * Returns the error message for an unknown key in the options. `path` is empty for a top-level key, and otherwise names
- * `tls` or an adapter.
+ * `tls`, `bucket` or an adapter.
  */
 function describeUnknownKey(key: string, path: readonly PropertyKey[], adapters: KnownAdapters): string {
   if (path.length === 0) return describeUnknownOption(key, optionNames(adapters))
   const outer = String(path[0])
-  const fields = outer === 'tls' ? tlsSchema.shape : { listen: hostPort, ...adapters[outer]?.options }
+  const fields = { tls: tlsSchema, bucket: bucketSchema }[outer]?.shape ?? {
+    listen: hostPort,
+    ...adapters[outer]?.options,
+  }
   return `${outer}.${describeUnknownOption(key, Object.keys(fields))}`
 }
 

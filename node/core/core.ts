@@ -16,8 +16,10 @@ import type { Endpoint } from '../../wire/model/endpoint.ts'
 import { Access } from '../auth/access.ts'
 import { BackupSource } from '../backup/source.ts'
 import { packageVersion } from '../base/version.ts'
+import { NodeBucket } from '../bucket/bucket.ts'
 import { firstShareOf } from '../checkpointing/checkpointer.ts'
 import { Checkpointing } from '../checkpointing/checkpointing.ts'
+import { otherMembers } from '../checkpointing/lost-entries.ts'
 import { FreeSpace } from '../disk/free-space.ts'
 import type { ClientSession } from '../gateway/client-session.ts'
 import { DeadLetterCopies } from '../gateway/dead-letter-copies.ts'
@@ -53,6 +55,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly replica: Replica
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
+  readonly bucket: NodeBucket
   readonly backfiller: Backfiller
   readonly cleaner: Cleaner
   readonly #bodies: BodyReader
@@ -100,6 +103,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
     })
     this.segments = this.#makeSegments()
+    this.bucket = this.#makeBucket()
     this.backfiller = this.#makeBackfiller()
     this.checkpointing = this.#makeCheckpointing()
     this.cleaner = this.#makeCleaner()
@@ -183,7 +187,36 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       hasSpace: (bytes, allBytes) => this.space.fitsInSegments(bytes, allBytes),
       onStallEnded: () => this.checkpointing.checkpointer.catchUp(),
       isInstalling: () => this.checkpointing.installing !== undefined,
+      hasCaughtUp: () => this.readiness.hasServed,
+      remote: () => this.bucket.reader,
       onProgress: () => driver.resume(),
+    })
+  }
+
+  #makeBucket(): NodeBucket {
+    const { clock, config, generateNonce, mesh, openObjectStore, random } = this.#options
+    const { replica } = this
+    return new NodeBucket({
+      clock,
+      random,
+      generateNonce,
+      logger: config.logger,
+      onFatal: this.#onFatal,
+      own: config.id,
+      localBytes: config.bucket?.localBytes,
+      openStore: openObjectStore,
+      machine: replica.machine,
+      segments: this.segments,
+      others: () => otherMembers(replica.membership, config.id),
+      isConnected: (peer) => mesh.connected(peer),
+      request: (...query) => this.checkpointing.client.request(...query),
+      leader: () => (replica.ready ? replica.role.leader : undefined),
+      leaderTimeMs: () => replica.proposer.timeMs,
+      propose: (command) => replica.router.offerCommand(encodeNodeCommand(GROUP.id, command)),
+      catchUp: () =>
+        replica.barrier().catch((failure: unknown) => Promise.reject(new MeshError('NoQuorum', String(failure)))),
+      isDiskFull: () => this.space.disk.isFull,
+      makeCheckpoint: () => this.checkpointing.checkpointer.catchUp(),
     })
   }
 
@@ -240,6 +273,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       compact: (plan) => wal.compact(plan),
       capture: () => this.replica.capture(machine.checkpointInSteps()),
       machine,
+      answerBucket: (query) => this.bucket.members.answer(query),
       segments: this.segments,
       driver,
       restore: (mark, restored) => this.replica.restore(mark, restored),
@@ -356,6 +390,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       checkpointing: this.checkpointing,
       segments: this.segments,
       cleaner: this.cleaner,
+      bucket: this.bucket,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
@@ -458,6 +493,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   #leaveMesh(): void {
     this.backups.stop()
+    this.bucket.stop()
     this.checkpointing.stop()
     this.segments.stop()
     this.replica.stop()

@@ -1,6 +1,8 @@
 /** The dependencies of a node's core: clock, disk, network and settings. The simulator passes simulated ones. */
+
 import type { Clock } from '../../raft/index.ts'
 import type { AdapterStatus } from '../admin/index.ts'
+import type { ObjectStore } from '../bucket/store.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { DurationObserver } from '../gateway/traffic.ts'
 import type { Mesh } from '../peers/mesh.ts'
@@ -28,6 +30,8 @@ export interface NodeCoreOptions {
   readonly generateClusterId: () => string
   /** Generates an unpredictable safe integer. */
   readonly generateNonce: () => number
+  /** Returns the client for the bucket with this name. Default: the node can use no bucket. */
+  readonly openObjectStore?: ((bucket: string) => ObjectStore) | undefined
   /** A secret token for in-process clients. */
   readonly ownToken?: string
   /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */

@@ -22,6 +22,7 @@ import type {
   TrafficMetrics,
 } from '../admin/index.ts'
 import { packageVersion } from '../base/version.ts'
+import type { NodeBucket } from '../bucket/bucket.ts'
 import type { Checkpointing } from '../checkpointing/checkpointing.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
@@ -64,6 +65,7 @@ export interface StatusReporterOptions {
   readonly checkpointing: Checkpointing
   readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
   readonly cleaner: Pick<Cleaner, 'counts'>
+  readonly bucket: Pick<NodeBucket, 'metrics' | 'warnings'>
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
@@ -159,6 +161,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     if (this.#options.segments.pages.isOutOfSpace) {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }
+    warnings.push(...this.#options.bucket.warnings())
     const { uncleanable } = this.#options.cleaner.counts
     if (uncleanable > 0) warnings.push(`${uncleanable} partitions of compacted topics cannot be cleaned: see the log`)
     if (this.#options.segments.hasWrongSizes) {
@@ -306,6 +309,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         : undefined,
       traffic: trafficMetrics(gateway),
       broadcasts: this.#options.broadcasts.metrics,
+      bucket: this.#options.bucket.metrics(),
       connections: gateway.connections,
       adapters: this.#options.adapters(),
       failedLogins: gateway.failedLogins,

@@ -4,16 +4,20 @@
  * which are never packed or copied:
  *
  *     query      [id, 'chunk', checkpoint's index, n]   |   [id, 'entries', indexes]   |
- *                [id, 'pages', name, index, page, count]   |   [id, 'incomplete']   |   [id, 'lacks', indexes]
+ *                [id, 'pages', name, index, page, count]   |   [id, 'incomplete']   |   [id, 'lacks', indexes]   |
+ *                [id, 'bucket', url, testId]
  *     answer     u32 header length | header | bytes
  *     header     [id, 'chunk', chunks]   |   [id, 'gone']   |   [id, 'pages', isFinal]   |
  *                [id, 'entries', covered, index, term, type, length, index, …]   |
- *                [id, 'incomplete', segments]   |   [id, 'lacks', appliedIndex, indexes]
+ *                [id, 'incomplete', segments]   |   [id, 'lacks', appliedIndex, indexes]   |
+ *                [id, 'bucket', isDone, problem, localBytes, damaged]
  *
  * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
  */
+
 import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
+import type { BucketMember } from '../../wire/model/management/bucket.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
 /** The maximum number of log entries that one query to a peer may name. */
@@ -37,7 +41,25 @@ export interface PagesQuery {
   readonly count: number
 }
 
+/**
+ * Asks the peer to test the bucket at `url`, and to read the test object with this id. With an empty `url`, it asks
+ * for the peer's report about the cluster's bucket. Since machine version 6.
+ */
+export interface BucketQuery {
+  readonly what: 'bucket'
+  readonly url: string
+  readonly testId: string
+}
+
+export interface BucketAnswer {
+  readonly what: 'bucket'
+  /** False while the test is running. The query is then repeated. */
+  readonly isDone: boolean
+  readonly report: Omit<BucketMember, 'node'>
+}
+
 export type FetchQuery =
+  | BucketQuery
   | PagesQuery
   /** Asks in how many stream segments the peer still has to fetch missing pages. Since machine version 5. */
   | { readonly what: 'incomplete' }
@@ -49,6 +71,7 @@ export type FetchQuery =
   | { readonly what: 'entries'; readonly indexes: readonly LogIndex[] }
 
 export type FetchAnswer =
+  | BucketAnswer
   | { readonly what: 'incomplete'; readonly segments: number }
   /**
    * Lists the queried entries that the peer has lost too. An entry is not listed if the peer holds it, may still get it
@@ -86,6 +109,7 @@ const ENTRY_FIELDS = 4
 
 export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
   if (query.what === 'incomplete') return encode([id, 'incomplete'])
+  if (query.what === 'bucket') return encode([id, 'bucket', query.url, query.testId])
   if (query.what === 'pages') return encode([id, 'pages', query.name, query.index, query.page, query.count])
   return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, query.what, query.indexes])
 }
@@ -112,6 +136,12 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
       if (typeof name !== 'string' || count(pages) > FETCH_PAGES_MAX) throw new RangeError('an invalid query for pages')
       return { id: count(id), query: { what, name, index: count(index), page: count(page), count: count(pages) } }
     }
+    case 'bucket': {
+      const [url, testId] = rest
+      if (typeof url !== 'string' || typeof testId !== 'string' || !/^\w{0,32}$/.test(testId))
+        throw new RangeError('an invalid query about the bucket')
+      return { id: count(id), query: { what, url, testId } }
+    }
     case 'incomplete':
       return { id: count(id), query: { what } }
     default:
@@ -130,6 +160,10 @@ export function encodeFetchResponse({ id, answer }: FetchResponse): Uint8Array[]
       return withHeader([id, 'incomplete', answer.segments], [])
     case 'lacks':
       return withHeader([id, 'lacks', answer.appliedIndex, answer.indexes], [])
+    case 'bucket': {
+      const { problem = '', localBytes = 0, damaged = 0 } = answer.report
+      return withHeader([id, 'bucket', answer.isDone, problem, localBytes, damaged], [])
+    }
     case 'gone':
       return withHeader([id, 'gone'], [])
     case 'entries': {
@@ -166,6 +200,15 @@ export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
       return { id: count(id), answer: { what, segments: count(rest[0]) } }
     case 'lacks':
       return { id: count(id), answer: { what, appliedIndex: count(rest[0]), indexes: list(rest[1]).map(count) } }
+    case 'bucket': {
+      const [isDone, problem, localBytes, damaged] = rest
+      const report = {
+        ...(problem !== '' && { problem: String(problem) }),
+        localBytes: count(localBytes),
+        damaged: count(damaged),
+      }
+      return { id: count(id), answer: { what, isDone: isDone === true, report } }
+    }
     case 'gone':
       return { id: count(id), answer: { what } }
     case 'entries': {

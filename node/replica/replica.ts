@@ -178,6 +178,7 @@ export class Replica implements StateMachine {
       this.#schedules.check()
       this.#node.backfiller.check()
       this.#node.cleaner.check()
+      this.#node.bucket.check()
       this.driver.shrinkCache()
     })
   }

@@ -8,6 +8,7 @@
  * the clients. While no backfill is due, the leader checks the topics of sealed messages for groups that filter them
  * (topic-scan.ts).
  */
+
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import {
@@ -18,6 +19,7 @@ import {
   encodeNodeCommand,
   envelopeDestination,
   isInSpans,
+  type Machine,
   matchesAny,
   type StreamGroupsView,
   type StreamsView,
@@ -25,6 +27,7 @@ import {
 } from '../machine/index.ts'
 import type { GroupBackfiller } from '../replica/ports.ts'
 import { isSkippedWhole, readDecoded } from './decoded-read.ts'
+import { prefetchPartitions } from './prefetch.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 import { scanTopics } from './topic-scan.ts'
 
@@ -42,6 +45,7 @@ export interface BackfillerOptions {
   readonly clock: Clock
   readonly group: number
   readonly machine: {
+    readonly bucket: Machine['bucket']
     readonly streamGroups: Pick<StreamGroupsView, 'ids' | 'planBackfill' | 'planScan' | 'cursorOf'>
     readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
   }
@@ -50,7 +54,7 @@ export interface BackfillerOptions {
    * plan, in order, until the frames reach `bytesMax`.
    */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
-  readonly reader: Pick<SegmentReader, 'read'>
+  readonly reader: Pick<SegmentReader, 'read' | 'prefetch'>
   readonly space: { isShortFor(bytes: number): boolean }
   readonly propose: (frame: Uint8Array) => void
   readonly onFatal: (error: unknown) => void
@@ -64,6 +68,8 @@ export class Backfiller implements GroupBackfiller {
   readonly #due = new Set<number>()
   /** The ids of the stream groups that may need a scan of topics, in FIFO order. */
   readonly #scansDue = new Set<number>()
+  /** The ids of the stream groups that wait for a download from the bucket. */
+  readonly #downloading = new Set<number>()
   #isLeading = false
   #isRunning = false
   #checked = 0
@@ -133,9 +139,23 @@ export class Backfiller implements GroupBackfiller {
     return this.#isLeading ? result : undefined
   }
 
+  /** Whether the group must wait for this download. The other groups are served meanwhile. */
+  #waitsFor(id: number, download: Promise<void> | undefined): boolean {
+    if (download !== undefined && !this.#downloading.has(id)) {
+      this.#downloading.add(id)
+      void download.then(() => {
+        this.#downloading.delete(id)
+        this.wake(id)
+      })
+    }
+    return download !== undefined
+  }
+
   async #scan(id: number): Promise<void> {
     const { group, machine, reader } = this.#options
     const plan = machine.streamGroups.planScan(id)
+    if (plan?.segment.object && this.#waitsFor(id, reader.prefetch(plan.segment, plan.offset, BACKFILL_BYTES_MAX)))
+      return
     const report = plan && (await this.#awaitRead(scanTopics(reader, plan)))
     if (plan === undefined || report === undefined) return
     await this.#propose([encodeNodeCommand(group, report)], () => {
@@ -147,6 +167,8 @@ export class Backfiller implements GroupBackfiller {
   async #backfill(plan: BackfillPlan): Promise<void> {
     const { group, machine, reader } = this.#options
     const { segment, offset, skipped } = plan
+    const offsetsOf = () => machine.bucket.offsetsOfGroup(plan.queue)
+    if (this.#waitsFor(plan.queue, prefetchPartitions(this.#options, plan, BACKFILL_BYTES_MAX, offsetsOf))) return
     const limits = { bytesMax: BACKFILL_BYTES_MAX, countMax: BACKFILL_MESSAGES_MAX }
     const read = await this.#awaitRead(
       readDecoded(reader, { segment, offset, ...limits, keepsBatch: (range) => isSkippedWhole(range, skipped) }),

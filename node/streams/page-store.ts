@@ -6,18 +6,22 @@
  * stored, and a lost page is not overwritten. So if an operator restores a copy of the file on any node, all nodes get
  * the page back.
  *
+ * An offloaded segment is read from the bucket if it has no local file. Its pages are never lost, whatever the bucket and
+ * the members answer, until an operator has accepted the loss of its object.
+ *
  * A full disk is not fatal here. A write without enough space is refused, and the caller retries it later.
  */
 
 import type { Clock } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
-import { PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
+import { type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type FetchQuery } from '../peers/fetch-codec.ts'
 import { StorageFailedError } from '../storage/errors.ts'
 import { Semaphore } from '../storage/log/semaphore.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
-import { checkPages, type PageRange, pageBytes, rangesOf } from './page.ts'
+import { checkPages, type PageRange, pageBytes, rangesOf, type SegmentPage } from './page.ts'
+import type { RemotePages, RemoteRead, Urgency } from './remote-pages.ts'
 
 /** The most queries for segment pages that this node has in flight to peers. A peer would drop further queries. */
 export const PULLS_MAX = 3
@@ -46,6 +50,9 @@ export interface PageStoreOptions {
   readonly isHeldBack: (name: string, end: number) => boolean
   /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
   readonly isReplaced: (name: string) => boolean
+  /** Returns the newest known row of the segment if that has an object. A reader's row may be older. */
+  readonly offloaded: (segment: StreamSegment) => OffloadedSegment | undefined
+  readonly remote: () => RemotePages
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
   /** Frees disk space by removing files that are no longer needed. Resolves with false if there are none. */
@@ -61,6 +68,8 @@ export interface ReadPages {
   readonly isIntact: readonly boolean[]
   /** False if a member may still have one of the missing pages. If true, the pages that are not intact are lost. */
   readonly isFinal: boolean
+  /** Why the bucket has not supplied the pages that are not intact. */
+  readonly problem?: string | undefined
 }
 
 /** A range of pages, from `from` (inclusive) to `to` (exclusive), in which some pages may be missing. */
@@ -116,6 +125,30 @@ export class PageStore {
     return this.#written.get(name) ?? 0
   }
 
+  /** Whether all pages of the segment are in its file, or queued for repair. */
+  isLocal({ name, pages }: StreamSegment): boolean {
+    return this.writtenOf(name) >= pages
+  }
+
+  /** Returns the segment's row with its object, if reads of the segment go to the bucket. */
+  evicted(segment: StreamSegment): OffloadedSegment | undefined {
+    return this.isLocal(segment) ? undefined : this.#options.offloaded(segment)
+  }
+
+  /** See `RemotePages`. Undefined for a local segment. */
+  prefetch(segment: StreamSegment, offset: number, bytes: number, urgency: Urgency): Promise<void> | undefined {
+    const evicted = this.evicted(segment)
+    return evicted && this.#options.remote().prefetch(evicted, offset, bytes, urgency)
+  }
+
+  /** See `RemotePages`. Undefined for a local segment, and if the search may have to find the end of lost pages. */
+  narrow(segment: StreamSegment, fits: (page: SegmentPage) => boolean): ReturnType<RemotePages['narrow']> | undefined {
+    const evicted = this.evicted(segment)
+    return evicted?.pages === segment.pages && !evicted.object.isLost
+      ? this.#options.remote().narrow(evicted, fits)
+      : undefined
+  }
+
   markWritten(name: string, pages: number): void {
     this.#written.set(name, Math.max(pages, this.writtenOf(name)))
   }
@@ -144,7 +177,10 @@ export class PageStore {
   /** Reads pages that the sealer or an install has written. Tries to repair damaged pages from other members. */
   async read(segment: StreamSegment, page: number, count: number): Promise<ReadPages> {
     const { name } = segment
+    const evicted = this.writtenOf(name) < page + count ? this.#options.offloaded(segment) : undefined
+    if (evicted !== undefined) return this.#readEvicted(evicted, page, count)
     const { bytes, isIntact } = await this.#readHere(name, page, count)
+    if (!this.has(name) && this.#options.offloaded(segment) !== undefined) return this.read(segment, page, count)
     // A file that was removed meanwhile is not fetched again.
     if (!isIntact.includes(false) || !this.#written.has(name)) return { bytes, isIntact, isFinal: true }
     const pages = await this.#fetch(segment, page, { bytes, isIntact }, this.#options.others(), this.#options.signal)
@@ -204,6 +240,34 @@ export class PageStore {
     await this.#options.files.remove(name)
   }
 
+  /** The members are asked only if the bucket fails, since they have usually evicted the segment too. */
+  async #readEvicted(segment: OffloadedSegment, page: number, count: number): Promise<ReadPages> {
+    const { others, remote, signal } = this.#options
+    const read = await remote().read(segment, page, count)
+    return withVerdict(await this.#askPeers(segment, page, read, others(), signal), segment, read)
+  }
+
+  /** Completes `here.bytes` from the members, and then from the bucket. */
+  async #fetch(
+    segment: StreamSegment,
+    page: number,
+    here: Omit<ReadPages, 'isFinal'>,
+    others: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadPages> {
+    const pages = await this.#askPeers(segment, page, here, others, signal)
+    const offloaded = pages.isIntact.includes(false) ? this.#options.offloaded(segment) : undefined
+    if (offloaded === undefined) return pages
+    const read = await this.#options.remote().read(offloaded, page, pages.isIntact.length)
+    for (const [i, isGiven] of read.isIntact.entries())
+      if (isGiven) pageBytes(pages.bytes, i).set(pageBytes(read.bytes, i))
+    return withVerdict(
+      { ...pages, isIntact: pages.isIntact.map((isHeld, i) => isHeld || read.isIntact[i]!) },
+      offloaded,
+      read,
+    )
+  }
+
   async #readHere(name: string, page: number, count: number): Promise<Omit<ReadPages, 'isFinal'>> {
     const bytes = await this.#options.files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
     return { bytes, isIntact: checkPages(name, page, count, bytes) }
@@ -241,7 +305,7 @@ export class PageStore {
   }
 
   /** Asks the members in turn for the pages that are not intact, and copies the received pages into `here.bytes`. */
-  async #fetch(
+  async #askPeers(
     { name, index }: StreamSegment,
     page: number,
     here: Omit<ReadPages, 'isFinal'>,
@@ -302,4 +366,10 @@ export class PageStore {
     }
     if (this.#missing.get(name) === missing) this.#missing.delete(name)
   }
+}
+
+/** Decides whether the pages of an offloaded segment that neither the members nor the bucket have sent are lost. */
+function withVerdict(pages: ReadPages, { object }: OffloadedSegment, { isDamage, problem }: RemoteRead): ReadPages {
+  const isFinal = !pages.isIntact.includes(false) || (pages.isFinal && isDamage && object.isLost)
+  return isFinal ? { ...pages, isFinal } : { ...pages, isFinal, problem }
 }

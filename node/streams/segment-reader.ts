@@ -1,4 +1,5 @@
 /** Finds messages in a segment by offset or time, with a binary search of its pages. */
+
 import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -6,6 +7,7 @@ import type { StreamSegment, TimeField } from '../machine/index.ts'
 import { joinPayloads, PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { gapBetween, RecordReader, type StoredRange } from './record.ts'
+import type { Urgency } from './remote-pages.ts'
 
 /**
  * For this many readers of streams, the page at which the next read continues is cached, which saves a binary search.
@@ -51,20 +53,36 @@ interface Probe {
   readonly isFinal: boolean
 }
 
+type Pages = Pick<PageStore, 'read'> & Partial<Pick<PageStore, 'prefetch' | 'narrow'>>
+
 /**
  * Reads messages from stream segments. A call rejects with Overloaded if its result depends on a missing page that
- * another member may still have.
+ * another member or the bucket may still have.
  */
 export class SegmentReader {
-  readonly #pages: Pick<PageStore, 'read'>
+  readonly #pages: Pages
   readonly #reach: (segment: StreamSegment) => Promise<void>
   /** Maps a file name and an offset to the place where a read of that offset starts. The oldest entry comes first. */
   readonly #positions = new Map<string, Position>()
 
   /** `reach` resolves when the sealer has written all pages of the given segment, or has queued them for repair. */
-  constructor(pages: Pick<PageStore, 'read'>, reach: (segment: StreamSegment) => Promise<void>) {
+  constructor(pages: Pages, reach: (segment: StreamSegment) => Promise<void>) {
     this.#pages = pages
     this.#reach = reach
+  }
+
+  /**
+   * Begins to download what a read at this offset needs from the bucket. Returns undefined if the read would not wait,
+   * and otherwise a promise that resolves when the caller should ask again. A caller that serves several readers in turn
+   * must ask first, so that a slow bucket delays only the readers of evicted segments.
+   */
+  prefetch(
+    segment: StreamSegment,
+    offset: number,
+    bytesMax: number,
+    urgency: Urgency = 'now',
+  ): Promise<void> | undefined {
+    return this.#pages.prefetch?.(segment, offset, bytesMax, urgency)
   }
 
   /**
@@ -119,7 +137,7 @@ export class SegmentReader {
     for (let missingBytes = wholeRecords(bytesMax, recordBytes); first + pages.length < segment.pages; ) {
       const page = first + pages.length
       const count = Math.min(Math.ceil(missingBytes / PAYLOAD_BYTES) + 1, segment.pages - page)
-      const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, count)
+      const { bytes, isIntact, isFinal, problem } = await this.#pages.read(segment, page, count)
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
       const added = joinPayloads(bytes, pages.slice(page - first))
       payloads = payloads.length === 0 ? added : joinAndRelease(payloads, added)
@@ -127,7 +145,7 @@ export class SegmentReader {
       while (records.missingBytes === 0 && records.next <= offset) records.skip()
       if (records.missingBytes === 0)
         return this.#collectRanges(segment, records, offset, bytesMax, countMax, { first, pages, buffer: payloads })
-      if (!isFinal) throw unavailable(segment)
+      if (!isFinal) throw unavailable(segment, problem)
       if (isIntact.includes(false)) break
       missingBytes = records.missingBytes
     }
@@ -163,9 +181,13 @@ export class SegmentReader {
   /** Binary search for the last page that `fits`, which must hold for a prefix of the pages. Skips damaged pages. */
   async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean): Promise<Found> {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
-    for (let [low, high] = [0, segment.pages]; low < high; ) {
+    const narrowing = this.#pages.narrow?.(segment, fits)
+    const narrowed = narrowing && (await narrowing)
+    for (let [low, high] = narrowed ?? [0, segment.pages]; low < high; ) {
       const middle = (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
+      // The object's loss was accepted during the search, and the lost pages may end beyond the narrowed range.
+      if (probe === undefined && narrowed !== undefined) throw unavailable(segment)
       if (probe !== undefined && fits(probe)) {
         found = { ...found, page: probe.number, offset: probe.offset }
         low = probe.number + 1
@@ -183,6 +205,7 @@ export class SegmentReader {
     for (let page = from, most = 1; page < end; page += most, most = PROBE_PAGES_MAX) {
       const read = await this.#pages.read(segment, page, Math.min(most, end - page))
       const i = read.isIntact.indexOf(true)
+      if (i < 0 && read.problem !== undefined) throw unavailable(segment, read.problem)
       isFinal &&= read.isFinal || i === 0
       if (i >= 0) return { probe: { ...readPage(pageBytes(read.bytes, i)), number: page + i }, isFinal }
     }
@@ -219,7 +242,9 @@ function recordsIn(pages: readonly SegmentPage[], payloads: Uint8Array): RecordR
   return new RecordReader(NO_BYTES)
 }
 
-function unavailable({ name }: StreamSegment): MeshError {
+function unavailable({ name }: StreamSegment, problem?: string): MeshError {
+  if (problem !== undefined)
+    return new MeshError('Overloaded', `the segment ${name} cannot be read from the bucket: ${problem}`)
   return new MeshError(
     'Overloaded',
     `a page of the segment ${name} is damaged or missing, and no member has sent it yet`,

@@ -10,6 +10,7 @@
  * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
  *    which would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
  * 5. The sources of a rewrite stay as long as a replay may need them, also on a full disk, unless their offsets are gone.
+ * 6. The file of an offloaded segment is evicted only when all those checkpoints name its object (`evictable`).
  */
 
 import { decodeMembership, type InstallOffer, type LogIndex, type Membership } from '../../raft/index.ts'
@@ -18,8 +19,10 @@ import { PIN_MS } from '../checkpointing/install-source.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
 import type { SegmentKeeper } from '../checkpointing/ports.ts'
 import {
+  isOffloaded,
   isSegmentName,
   type Machine,
+  type OffloadedSegment,
   PAGE_BYTES,
   RECORD_HEADER_BYTES,
   type Rewrite,
@@ -46,12 +49,12 @@ const ANSWER_MS = 1_500
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
 export interface StreamSegmentsOptions
-  extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'isReplaced' | 'reclaim'>,
+  extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'isReplaced' | 'reclaim' | 'offloaded'>,
     Pick<ScrubberOptions, 'log'>,
     Pick<SealerOptions, 'entries' | 'onProgress' | 'onStallEnded'> {
   readonly own: string
   readonly random: () => number
-  readonly machine: Pick<Machine, 'streams' | 'appliedIndex'>
+  readonly machine: Pick<Machine, 'streams' | 'bucket' | 'appliedIndex'>
   /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
   /**
@@ -62,6 +65,8 @@ export interface StreamSegmentsOptions
   /** The segments that running backups are reading. Their files are kept even when the disk is full. */
   readonly backedUp: () => Iterable<StreamSegment>
   readonly isInstalling: () => boolean
+  /** Whether this node has caught up with a leader since its start. */
+  readonly hasCaughtUp: () => boolean
 }
 
 export class StreamSegments implements SealWriter, SegmentKeeper {
@@ -76,7 +81,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   /** The segments that checkpoints in progress refer to. Their files must not be removed meanwhile. */
   readonly #held = new Set<readonly StreamSegment[]>()
   /**
-   * The segments of the checkpoint that this node last began to install. Their files survive a failed attempt, so the
+   * The segments to copy for the checkpoint that this node last began to install. Their files survive a failed attempt, so the
    * next attempt has less to fetch.
    */
   #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
@@ -89,6 +94,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * The pages of all segments when `takeFreedBytes` was last called. A decrease since then is space that can be freed.
    */
   #pages: number
+  /** The offloaded segments of the checkpoint in `#staged` that had files here, by name. */
+  #stagedObjects = new Map<string, OffloadedSegment>()
+  #isFindingCopies = false
   #maySweep = false
   #isListed = false
   #stopSweeping: (() => void) | undefined
@@ -106,6 +114,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
       others,
       isHeldBack,
       isReplaced,
+      offloaded: (segment) => this.#offloaded(segment.name) ?? (isOffloaded(segment) ? segment : undefined),
       reclaim,
       signal: this.#stop.signal,
       onFatal,
@@ -130,7 +139,39 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
       onFatal,
     })
     this.#pages = machine.streams.totals.pages
-    for (const { name, pages } of machine.streams.segments()) this.pages.markWritten(name, pages)
+    for (const { name, pages, object } of machine.streams.segments())
+      if (object === undefined) this.pages.markWritten(name, pages)
+  }
+
+  #offloaded(name: string): OffloadedSegment | undefined {
+    const segment = this.#options.machine.bucket.segment(name)
+    return isOffloaded(segment) ? segment : this.#ahead && this.#stagedObjects.get(name)
+  }
+
+  /** False until this process knows which offloaded segments have local files. */
+  get knowsLocalCopies(): boolean {
+    return !this.#isFindingCopies
+  }
+
+  /**
+   * Returns those of the segments whose files no checkpoint needs (invariant 6). On a full disk only running backups
+   * count, because the next checkpoint may itself be waiting for space. After a crash, the replay then sets the objects
+   * again before the node serves a reader or calls a page lost.
+   */
+  evictable(
+    segments: readonly OffloadedSegment[],
+    isDiskFull: boolean,
+  ): { readonly allowed: OffloadedSegment[]; readonly needsCheckpoint: boolean } {
+    const { backedUp, pinned } = this.#options
+    const wanted = new Set(segments.map(({ name }) => name))
+    const [withObject, without] = [new Set<string>(), new Set<string>()]
+    for (const { name, object } of isDiskFull ? backedUp() : pinned()) {
+      if (wanted.has(name)) (object === undefined ? without : withObject).add(name)
+    }
+    if (isDiskFull) return { allowed: segments.filter(({ name }) => !without.has(name)), needsCheckpoint: false }
+    for (const held of this.#held) for (const { name, object } of held) if (object === undefined) without.add(name)
+    const allowed = segments.filter(({ name }) => withObject.has(name) && !without.has(name))
+    return { allowed, needsCheckpoint: withObject.size < wanted.size }
   }
 
   /**
@@ -200,7 +241,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const { machine } = this.#options
     if (machine.streams.count === 0) return
     this.#startUpkeep()
-    this.#checkSizes(machine.streams.segments()).catch(this.#onFatal)
+    this.#checkSizes(withoutObjects(machine.streams.segments())).catch(this.#onFatal)
+    if (machine.bucket.current?.totals.objects) this.#findLocalCopies().catch(this.#onFatal)
   }
 
   stop(): void {
@@ -225,6 +267,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   /** Resolves when all pages of the segment are written or queued for repair. Rejects while they cannot be written. */
   reach(segment: StreamSegment): Promise<void> {
+    if (this.pages.evicted(segment) !== undefined) return Promise.resolve()
     return (this.#rewriter.isPending(segment.name) ? this.#rewriter : this.#sealer).reach(segment)
   }
 
@@ -241,9 +284,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { isWritten: () => isSealed() && isRewritten(), release: () => void this.#held.delete(segments) }
   }
 
-  async stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void> {
+  async stage(all: readonly StreamSegment[], index: LogIndex): Promise<void> {
+    const segments = withoutObjects(all)
+    const copies = all.filter(isOffloaded).filter(({ name }) => this.pages.has(name) || this.#stagedObjects.has(name))
     this.#staged = { index, segments }
-    if (segments.length > 0) this.#startUpkeep()
+    this.#stagedObjects = new Map(copies.map((each) => [each.name, each]))
+    if (all.length > 0) this.#startUpkeep()
     const pages = segments.reduce((sum, each) => sum + Math.max(0, each.pages - this.pages.writtenOf(each.name)), 0)
     if (!(await this.#options.hasSpace(pages * PAGE_BYTES + INSTALL_LOG_BYTES))) await this.#reclaim()
   }
@@ -253,7 +299,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     // the leader first, because it keeps the checkpoint pinned only while it gets queries.
     const others = [...new Set([from.id, ...otherMembers(decodeMembership(mark.membership.data), this.#options.own)])]
     const keepPin = this.#pinKeeper(from.id, signal)
-    const left = segments.values()
+    const left = withoutObjects(segments).values()
     let isComplete = true
     const pull = async () => {
       for (const segment of left) {
@@ -282,17 +328,22 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
-    const { files, isInstalling, machine } = this.#options
+    const { files, hasCaughtUp, isInstalling, machine } = this.#options
     // A node that is installing a checkpoint will never apply the seal itself, so its answer is final.
     const isPending =
       this.#sealer.isPending(name, page + count) ||
       this.#rewriter.isPending(name) ||
       this.#isHeldBack(name, page + count)
-    const isFinal = isInstalling() || (machine.appliedIndex >= index && !isPending)
-    const bytes = isSegmentName(name)
-      ? await files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
-      : new Uint8Array(0)
-    return { what: 'pages', isFinal, bytes }
+    // A node that is still replaying its log may not know yet that it has evicted the file.
+    const mayBeEvicted = !hasCaughtUp() && machine.bucket.segment(name) !== undefined
+    const isFinal = isInstalling() || (machine.appliedIndex >= index && !isPending && !mayBeEvicted)
+    const isEvicted = this.knowsLocalCopies && !this.pages.has(name) && this.#offloaded(name) !== undefined
+    const bytes =
+      isSegmentName(name) && !isEvicted
+        ? await files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
+        : new Uint8Array(0)
+    // The asking node may not know yet that the bucket has the pages.
+    return { what: 'pages', isFinal: isFinal && this.#offloaded(name)?.object.isLost !== false, bytes }
   }
 
   /** Returns how many segments on that member still miss pages, or 0 if it is down or does not answer in time. */
@@ -338,6 +389,19 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return true
   }
 
+  /** Registers the files of the checkpoint's offloaded segments. The pages that a file lacks are read from the bucket. */
+  async #findLocalCopies(): Promise<void> {
+    const { files } = this.#options
+    this.#isFindingCopies = true
+    const pagesOf = new Map(this.#options.machine.bucket.offloaded().map(({ name, pages }) => [name, pages]))
+    for (const name of await files.names()) {
+      const pages = pagesOf.get(name)
+      if (pages !== undefined)
+        this.pages.markWritten(name, Math.min(pages, Math.floor((await files.size(name)) / PAGE_BYTES)))
+    }
+    this.#isFindingCopies = false
+  }
+
   async #checkSizes(segments: readonly StreamSegment[]): Promise<void> {
     for (const segment of segments) {
       const pages = Math.floor((await this.#options.files.size(segment.name)) / PAGE_BYTES)
@@ -365,8 +429,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * checkpoint may itself be waiting for disk space. After a crash, the replay deletes these segments again before the
    * node serves a reader.
    *
-   * During an install, it removes all files that the new checkpoint does not refer to, including the files of previous
-   * attempts.
+   * During an install, it removes all files that the new checkpoint does not refer to or has in the bucket,
+   * including the files of previous attempts.
    */
   async #reclaim(): Promise<boolean> {
     const { backedUp } = this.#options
@@ -392,8 +456,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
-    const names = new Set(needed.flat().map(({ name }) => name))
-    return this.pages.names().filter((name) => !names.has(name))
+    const names = new Set(this.pages.names())
+    for (const segments of needed) for (const { name } of segments) names.delete(name)
+    return [...names]
   }
 
   async #sweep(): Promise<void> {
@@ -411,4 +476,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     await Promise.all(unused.map((name) => this.pages.remove(name)))
     this.#replaced = this.#replaced.filter(({ name }) => this.pages.has(name))
   }
+}
+
+function withoutObjects(segments: readonly StreamSegment[]): StreamSegment[] {
+  return segments.filter(({ object }) => object === undefined)
 }

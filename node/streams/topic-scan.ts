@@ -15,12 +15,16 @@ const SPANS_MAX = 1_024
  * Reads the next messages of the plan, and returns the command that reports the unmatched ones. Lost messages count as
  * matching. Rejects as the reader does.
  */
-export async function scanTopics(reader: Pick<SegmentReader, 'read'>, plan: ScanPlan): Promise<NodeCommand> {
+export async function scanTopics(
+  reader: Pick<SegmentReader, 'read' | 'prefetch'>,
+  plan: ScanPlan,
+): Promise<NodeCommand> {
   const { queue, revision, partition, segment, match, skipped, offset: first } = plan
   const unmatched: [number, number][] = []
   let next = first
   const mayContinue = (end: number) => next < Math.min(plan.end, end) && unmatched.length < SPANS_MAX
   for (let reads = 0; reads < READS_MAX && mayContinue(plan.end); reads++) {
+    if (reads > 0 && segment.object && reader.prefetch(segment, next, READ_BYTES) !== undefined) break
     const read = await reader.read(segment, next, READ_BYTES, Number.POSITIVE_INFINITY).catch((error: unknown) => {
       // If a later page is not available yet, report the progress so far.
       if (next === first || !(error instanceof MeshError)) throw error

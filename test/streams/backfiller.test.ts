@@ -1,7 +1,9 @@
 /** The feeder, with a disk and a log that the test controls. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../client/base/clock.ts'
+import { Machine } from '../../node/machine/index.ts'
 import { Backfiller, type BackfillerOptions } from '../../node/streams/backfiller.ts'
 import type { StoredRange } from '../../node/streams/record.ts'
 import { streamScene } from '../machine/support/stream-scene.ts'
@@ -24,7 +26,10 @@ function startFeeder(bytes: number, space: BackfillerOptions['space']): Uint8Arr
     group: 0,
     machine: world.machine,
     copies: { framesOf: () => expect.unreachable() },
-    reader: { read: async () => ({ ranges: [run as unknown as StoredRange], buffer: new Uint8Array(0) }) },
+    reader: {
+      prefetch: () => undefined,
+      read: async () => ({ ranges: [run as unknown as StoredRange], buffer: new Uint8Array(0) }),
+    },
     space,
     propose: (frame) => void proposed.push(frame),
     onFatal: (error) => expect.unreachable(String(error)),
@@ -52,6 +57,7 @@ it('Many groups are checked over several event-loop turns', async () => {
     clock: systemClock,
     group: 0,
     machine: {
+      bucket: new Machine().bucket,
       streamGroups: {
         ids: () => ids.values(),
         planBackfill: (id) => void checked.push(id),
@@ -61,7 +67,7 @@ it('Many groups are checked over several event-loop turns', async () => {
       streams: { planCopies: () => undefined, deadLetters: { count: 0, streamIds: [], of: () => undefined } },
     },
     copies: { framesOf: () => expect.unreachable() },
-    reader: { read: () => expect.unreachable() },
+    reader: { prefetch: () => undefined, read: () => expect.unreachable() },
     space: { isShortFor: () => false },
     propose: () => expect.unreachable(),
     onFatal: (error) => expect.unreachable(String(error)),

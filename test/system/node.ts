@@ -5,6 +5,7 @@
  * The simulator drives the node only through its ports, and checks every state that it reads against the other nodes.
  */
 
+import type { ObjectStore } from '../../node/bucket/store.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
 import { GROUP, type NodeCore } from '../../node/core/core.ts'
 import type { Logger } from '../../node/logging/logger.ts'
@@ -83,6 +84,8 @@ export class SimulatedNode {
   readonly #random: Random
   /** The installed program. The next start runs it. */
   release: Release
+  /** The object store and the node's limit for local copies. Both take effect at the next start. */
+  bucket: { readonly open: (clock: NodeClock) => ObjectStore; readonly localBytes: number } | undefined
   /** The error of the wall clock in milliseconds: the current one, and the largest so far. */
   #wallOffsetMs = 0
   #wallOffsetMsMax = 0
@@ -300,6 +303,7 @@ export class SimulatedNode {
       checkpointBytes: swarm.checkpointBytes,
       trailingLogBytesMax: swarm.trailingLogBytesMax,
       ...(machineVersionMax !== undefined && { machineVersionMax }),
+      ...(this.bucket && { bucket: { localBytes: this.bucket.localBytes } }),
     })
   }
 
@@ -352,6 +356,7 @@ export class SimulatedNode {
       clock,
       wallNow,
       random: draw,
+      ...(this.bucket && { openObjectStore: () => this.bucket!.open(clock) }),
       generateNonce: () => random.below(2 ** 20),
       generateClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),

@@ -26,6 +26,8 @@ export interface ClusterSetup extends Partial<Pick<Swarm, 'nodes' | 'checkpointB
   readonly retention?: StreamOptions['retention']
   /** The nodes stay at this machine version, until they are restarted with the release `present`. */
   readonly heldBackAt?: number
+  /** Called for each node before its first start. */
+  readonly prepare?: (node: SimulatedNode) => void
 }
 
 export class Cluster {
@@ -72,6 +74,7 @@ export class Cluster {
 
   static async start(setup: ClusterSetup = {}): Promise<Cluster> {
     const cluster = new Cluster(setup)
+    for (const node of cluster.nodes) setup.prepare?.(node)
     await cluster.restart()
     cluster.client = await cluster.connect()
     const { retention = 'forever' } = setup

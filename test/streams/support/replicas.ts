@@ -251,6 +251,10 @@ export class Replica {
       hasSpace: async (bytes) => this.disk.free >= bytes,
       onStallEnded: () => {},
       isInstalling: () => false,
+      hasCaughtUp: () => true,
+      remote: () => {
+        throw new Error('these replicas have no bucket')
+      },
       onProgress: () => void this.resumes++,
       onFatal: (failure) => void world.failures.push(failure),
     })

@@ -1,0 +1,88 @@
+/** Tests whether this node can write, read and delete objects in a bucket, and keeps the result for the cluster's own. */
+import { type BucketAddress, bucketUrlOf } from '../../wire/model/management/bucket.ts'
+import { within } from '../base/clock.ts'
+import type { BucketContext } from './context.ts'
+import { asBucketError, BucketError } from './store.ts'
+
+const TEST_MS = 300_000
+/** The interval of the tests while they or other requests fail. */
+const RETEST_MS = 2_000
+/** A test that takes longer is reported as a problem while it continues. */
+const SLOW_TEST_MS = 15_000
+
+/** Writes a test object, reads it, runs `meanwhile`, and deletes the object. Rejects with BucketError. */
+export async function testAccess(
+  context: BucketContext,
+  address: BucketAddress,
+  id: string,
+  meanwhile?: () => Promise<void>,
+): Promise<void> {
+  const [store, key] = [context.store(address.name), testKey(address, id)]
+  await store.put(key, [Buffer.from(key)], context.signal)
+  try {
+    await readTestObject(context, address, id)
+    await meanwhile?.()
+  } finally {
+    await store.delete(key, context.signal)
+  }
+}
+
+export async function readTestObject(
+  { store, signal }: BucketContext,
+  address: BucketAddress,
+  id: string,
+): Promise<void> {
+  const key = testKey(address, id)
+  const read = await store(address.name).get(key, 0, key.length, signal)
+  if (Buffer.from(read).toString() !== key) throw new BucketError(`${bucketUrlOf(address)} has changed a test object`)
+}
+
+function testKey({ prefix }: BucketAddress, id: string): string {
+  return `${prefix}access-test.${id}`
+}
+
+export class AccessMonitor {
+  /** Why the last test has failed. */
+  problem: string | undefined
+  readonly #context: BucketContext
+  readonly #onRestored: () => void
+  /** All tests of this process use one key, so a store that refuses deletions does not fill up with test objects. */
+  readonly #id: string
+  #testedMs = Number.NEGATIVE_INFINITY
+  #isDoubted = false
+
+  constructor(context: BucketContext, onRestored: () => void) {
+    this.#context = context
+    this.#onRestored = onRestored
+    this.#id = context.uniqueName()
+  }
+
+  /** Brings the next test forward. */
+  doubt(): void {
+    this.#isDoubted = true
+  }
+
+  async check(): Promise<void> {
+    const { clock, machine } = this.#context
+    if (clock.now() - this.#testedMs < (this.#isDoubted || this.problem !== undefined ? RETEST_MS : TEST_MS)) return
+    this.#isDoubted = false
+    const bucket = machine.bucket.current!
+    const test = testAccess(this.#context, { name: bucket.name, prefix: bucket.path }, this.#id).then(
+      () => null,
+      asBucketError,
+    )
+    if ((await within(clock, SLOW_TEST_MS, test)) === undefined) this.#set(`${bucketUrlOf(bucket)} does not respond`)
+    this.#set((await test)?.message)
+    this.#testedMs = clock.now()
+  }
+
+  #set(problem: string | undefined): void {
+    const { logger, signal } = this.#context
+    const hadAccess = this.problem === undefined
+    this.problem = problem
+    if (signal.aborted || hadAccess === (problem === undefined)) return
+    if (hadAccess) return logger.error('this node cannot use the bucket', { problem })
+    logger.info('this node can use the bucket again')
+    this.#onRestored()
+  }
+}

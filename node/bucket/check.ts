@@ -1,0 +1,81 @@
+/** The operator's checks: compares the bucket with the replicated state, and confirms that an object is really lost. */
+import { MeshError } from '../../wire/errors.ts'
+import type { BucketCheck, BucketFault, BucketTask } from '../../wire/model/management/bucket.ts'
+import { isOffloaded, segmentNameIn } from '../machine/index.ts'
+import { testAccess } from './access.ts'
+import { forEachAtOnce } from './context.ts'
+import { asBucketError, type ListedObject } from './store.ts'
+import { encodeObject, UPLOAD_MS_MAX, type UploadOptions } from './upload.ts'
+import type { Verifier } from './verifier.ts'
+
+const REQUESTS_MAX = 8
+const FAULTS_MAX = 1_000
+
+export interface CheckOptions extends UploadOptions {
+  readonly verifier: Verifier
+  /** Resolves when this node has applied all that was committed before the call. Rejects without a quorum. */
+  readonly catchUp: () => Promise<unknown>
+}
+
+export async function checkBucket(
+  options: CheckOptions,
+  { deleteOrphans, full }: Extract<BucketTask, { kind: 'check' }>,
+): Promise<BucketCheck> {
+  const { machine, signal, verifier } = options
+  // The listing comes first, so that a store that is down fails the check at once.
+  const orphans = await checkOrphans(options, deleteOrphans)
+  const segments = machine.bucket.offloaded().filter(({ object }) => !object.isLost)
+  const faults: BucketFault[] = []
+  let faulty = 0
+  await forEachAtOnce(segments, REQUESTS_MAX, async (segment) => {
+    if (signal.aborted) throw new MeshError('Connection', 'the node stops')
+    const error = await verifier.verify(segment, full ? 'full' : 'ends')
+    if (error === undefined || verifier.current(segment) === undefined || ++faulty > FAULTS_MAX) return
+    const { name, object, first, next } = segment
+    faults.push({ key: object.key, ...machine.bucket.placeOf(name)!, first, next, problem: error.message })
+  })
+  return { objects: segments.length, faulty, faults: faults.sort((a, b) => (a.key < b.key ? -1 : 1)), ...orphans }
+}
+
+/** This is the only code that deletes by listing. It lists only the cluster's own folder. */
+async function checkOrphans(
+  options: CheckOptions,
+  deletes: boolean,
+): Promise<Pick<BucketCheck, 'orphans' | 'orphanBytes' | 'deletedOrphans'>> {
+  const { catchUp, machine, signal } = options
+  const [{ folder, path }, store] = [machine.bucket.current!, options.store()]
+  const counts = { orphans: 0, orphanBytes: 0, deletedOrphans: 0 }
+  if (folder === '') return counts
+  for await (const page of store.list(path, signal)) {
+    // The state must be newer than the listing. Otherwise a live object could look like an orphan.
+    await catchUp()
+    const { deletions, deleteAfterMs } = machine.bucket.current!
+    const segmentOf = ({ key }: ListedObject) => machine.bucket.segment(segmentNameIn(key)!)
+    const orphans = page
+      .filter(({ key }) => key.startsWith(path) && !key.includes('/', path.length) && segmentNameIn(key) !== undefined)
+      .filter((each) => segmentOf(each)?.object?.key !== each.key && !deletions.has(each.key))
+    // While its segment exists, an object may belong to an upload that is still to be proposed.
+    const old = orphans.filter(
+      (each) => deletes && each.ageMs > Math.max(deleteAfterMs, segmentOf(each) ? 2 * UPLOAD_MS_MAX : 0),
+    )
+    await forEachAtOnce(old, REQUESTS_MAX, ({ key }) => store.delete(key, signal))
+    counts.orphans += orphans.length
+    counts.orphanBytes += orphans.reduce((sum, { bytes }) => sum + bytes, 0)
+    counts.deletedOrphans += old.length
+  }
+  return counts
+}
+
+/** Rejects unless the store works, the object is missing or damaged, and the members that answer cannot replace it. */
+export async function confirmLoss(options: CheckOptions, key: string): Promise<void> {
+  const { machine, uniqueName, verifier } = options
+  const segment = machine.bucket.segment(segmentNameIn(key) ?? '')
+  if (!isOffloaded(segment) || segment.object.key !== key)
+    throw new MeshError('NotFound', `no segment has the object ${key}`)
+  await testAccess(options, machine.bucket.current!, uniqueName())
+  const error = await verifier.verify(segment, 'full')
+  if (error === undefined) throw new MeshError('Precondition', `the object ${key} is intact`)
+  if (!error.isDamage) throw error
+  if (Array.isArray(await encodeObject(options, segment).catch(asBucketError)))
+    throw new MeshError('Precondition', `a member still has the messages of ${key}, which will be uploaded again`)
+}

@@ -1,0 +1,105 @@
+/** Downloads the tables and blocks of objects into the cache. Blocks stay compressed there. */
+import type { OffloadedSegment } from '../machine/index.ts'
+import { Semaphore } from '../storage/log/semaphore.ts'
+import { type Download, DownloadCache } from './cache.ts'
+import type { BucketContext } from './context.ts'
+import { BLOCK_BYTES, blocksOf, ObjectTable, tableBytesOf } from './object-format.ts'
+import { BucketError } from './store.ts'
+
+const REQUESTS_MAX = 16
+/** With this many requests running or waiting, read-ahead stops. With `QUEUED_MAX`, further reads fail. */
+const QUEUED_AHEAD_MAX = 128
+const QUEUED_MAX = 1_024
+/** The most blocks in one request. */
+export const REQUEST_BLOCKS = 8
+
+export class Downloader {
+  readonly #context: BucketContext
+  readonly #cache: DownloadCache
+  readonly #requests = new Semaphore(REQUESTS_MAX)
+  #queued = 0
+
+  constructor(context: BucketContext) {
+    this.#context = context
+    this.#cache = new DownloadCache(context.clock)
+  }
+
+  /** Whether so many blocks of the object may be downloaded before a reader needs them. */
+  hasRoomFor(segment: OffloadedSegment, blocks: number): boolean {
+    const bytes = segment.object.bytes * Math.min(1, blocks / blocksOf(segment))
+    return this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)
+  }
+
+  /** Whether the block, or without one the table, is in the cache or on its way. */
+  has(segment: OffloadedSegment, block?: number): boolean {
+    return this.#cache.get(keyOf(segment, block)) !== undefined
+  }
+
+  markUsed(segment: OffloadedSegment, block?: number): void {
+    this.#cache.markUsed(keyOf(segment, block))
+  }
+
+  table(segment: OffloadedSegment): Download<ObjectTable> {
+    const known = this.#cache.get<ObjectTable>(keyOf(segment))
+    if (known !== undefined) return known
+    // A small object is read whole, which saves a request.
+    const { bytes } = segment.object
+    const isSmall = bytes <= BLOCK_BYTES
+    const part = this.#get(segment, 0, isSmall ? bytes : tableBytesOf(segment))
+    const table = part.then((start) => new ObjectTable(segment, start))
+    for (let block = 0; isSmall && block < blocksOf(segment); block++) {
+      const stored = table.then(async (each) => new Uint8Array(each.cut(block, await part, 0)))
+      this.#add(keyOf(segment, block), Math.ceil(bytes / blocksOf(segment)), stored)
+    }
+    return this.#add(keyOf(segment), tableBytesOf(segment), table)
+  }
+
+  /** Returns the downloads of the blocks from `first` up to `end`. Adjacent blocks that are not cached share a request. */
+  blocks(segment: OffloadedSegment, table: ObjectTable, first: number, end: number): Download<Uint8Array>[] {
+    const downloads: Download<Uint8Array>[] = []
+    for (let from = first; from < end; from = first + downloads.length) {
+      const known = this.#cache.get<Uint8Array>(keyOf(segment, from))
+      if (known !== undefined) {
+        downloads.push(known)
+        continue
+      }
+      let to = from + 1
+      while (to < Math.min(end, from + REQUEST_BLOCKS) && !this.has(segment, to)) to++
+      const [position, length] = table.range(from, to)
+      const part = this.#get(segment, position, length)
+      for (let block = from; block < to; block++) {
+        // A view would keep the whole response in memory.
+        const stored = part.then((bytes) => new Uint8Array(table.cut(block, bytes, position)))
+        downloads.push(this.#add(keyOf(segment, block), table.range(block, block + 1)[1], stored))
+      }
+    }
+    return downloads
+  }
+
+  /** Replaces a block that has turned out to be damaged, so that it is downloaded again soon. */
+  reject(segment: OffloadedSegment, block: number, error: BucketError): void {
+    this.#cache.add(keyOf(segment, block), 0, Promise.resolve(error))
+  }
+
+  #add<Value>(key: string, bytes: number, loading: Promise<Value>): Download<Value> {
+    const settled = loading.catch((error: unknown) =>
+      error instanceof BucketError ? error : new BucketError(String(error)),
+    )
+    return this.#cache.add(key, bytes, settled)
+  }
+
+  async #get({ object }: OffloadedSegment, position: number, length: number): Promise<Uint8Array> {
+    const { store, signal } = this.#context
+    if (this.#queued >= QUEUED_MAX) throw new BucketError(`${QUEUED_MAX} downloads are waiting already`)
+    this.#queued++
+    try {
+      return await this.#requests.run(() => store().get(object.key, position, length, signal))
+    } finally {
+      this.#queued--
+    }
+  }
+}
+
+function keyOf({ object }: OffloadedSegment, block = -1): string {
+  return `${block} ${object.key}`
+}

@@ -1,0 +1,106 @@
+/** Asks all members about their access to a bucket, and answers when another member asks. */
+import { MeshError } from '../../wire/errors.ts'
+import { type BucketMember, bucketProblem, parseBucketUrl } from '../../wire/model/management/bucket.ts'
+import type { BucketAnswer, BucketQuery } from '../peers/fetch-codec.ts'
+import type { PageStoreOptions } from '../streams/page-store.ts'
+import { readTestObject, testAccess } from './access.ts'
+import type { BucketContext } from './context.ts'
+import { asBucketError, BucketError } from './store.ts'
+import { Tasks } from './tasks.ts'
+
+/** How often a query is sent to a member that does not answer. */
+const TRIES_MAX = { status: 2, test: 10 }
+/** The time that each member has for its test. The member that was asked has twice as much, as it waits for the others. */
+const TEST_MS = 15_000
+
+export interface BucketMembersOptions
+  extends BucketContext,
+    Pick<PageStoreOptions, 'others' | 'isConnected' | 'request'> {
+  readonly own: string
+  readonly report: () => Omit<BucketMember, 'node'>
+}
+
+export class BucketMembers {
+  readonly #options: BucketMembersOptions
+  readonly #tests: Tasks
+
+  constructor(options: BucketMembersOptions) {
+    this.#options = options
+    this.#tests = new Tasks(options.clock)
+  }
+
+  async reports(): Promise<BucketMember[]> {
+    const { own, report } = this.#options
+    const all = [{ node: own, ...report() }, ...(await this.#askOthers({ what: 'bucket', url: '', testId: '' }))]
+    return all.sort((a, b) => (a.node < b.node ? -1 : 1))
+  }
+
+  /**
+   * Rejects unless every member can write, read and delete an object there. The others also read this node's test
+   * object, which proves that their endpoints lead to the same store.
+   */
+  async test(url: string): Promise<void> {
+    const { own, uniqueName } = this.#options
+    const [address, testId] = [parseBucketUrl(url), uniqueName()]
+    if (address === undefined) throw new MeshError('Validation', bucketProblem(url)!)
+    let others: BucketMember[] = []
+    const problem = await this.#problemOf(url, 2 * TEST_MS, (context) =>
+      testAccess(context, address, testId, async () => {
+        others = await this.#askOthers({ what: 'bucket', url, testId })
+      }),
+    )
+    const failed = [{ node: own, problem }, ...others].filter((each) => each.problem !== undefined)
+    if (failed.length === 0) return
+    throw new MeshError(
+      'Precondition',
+      failed.map((each) => `${each.node} cannot use ${url}: ${each.problem}`).join('; '),
+    )
+  }
+
+  async answer({ url, testId }: BucketQuery): Promise<BucketAnswer> {
+    const address = parseBucketUrl(url)
+    if (address === undefined) return { what: 'bucket', isDone: true, report: this.#options.report() }
+    const test = async (context: BucketContext) => {
+      await testAccess(context, address, context.uniqueName())
+      await readTestObject(context, address, testId).catch((error: unknown) => {
+        throw asBucketError(error).isDamage
+          ? new BucketError("its endpoint leads to another store than the other members'")
+          : error
+      })
+    }
+    const { isDone, result } = await this.#tests
+      .poll(testId, () => this.#problemOf(url, TEST_MS, test))
+      .catch(({ message }: Error) => ({ isDone: true, result: message }))
+    return { what: 'bucket', isDone, report: typeof result === 'string' ? { problem: result } : {} }
+  }
+
+  async #problemOf(
+    url: string,
+    limitMs: number,
+    test: (context: BucketContext) => Promise<void>,
+  ): Promise<string | undefined> {
+    const timeout = new AbortController()
+    const cancel = this.#options.clock.setTimer(limitMs, () => timeout.abort())
+    const signal = AbortSignal.any([this.#options.signal, timeout.signal])
+    const error = await test({ ...this.#options, signal })
+      .then(() => undefined, asBucketError)
+      .finally(cancel)
+    return error && timeout.signal.aborted
+      ? `${url} has not responded within ${limitMs} ms (${error.message})`
+      : error?.message
+  }
+
+  #askOthers(query: BucketQuery): Promise<BucketMember[]> {
+    const { isConnected, others, request, signal } = this.#options
+    const ask = async (node: string): Promise<BucketMember> => {
+      for (;;) {
+        const answer = isConnected(node)
+          ? await request(node, query, signal, TRIES_MAX[query.url ? 'test' : 'status'])
+          : undefined
+        if (answer?.what !== 'bucket') return { node, problem: 'the member does not answer' }
+        if (answer.isDone) return { node, ...answer.report }
+      }
+    }
+    return Promise.all(others().map(ask))
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Decides which segments this node uploads: closed segments without an object, those with a borrowed object, and those
+ * whose object it has found damaged.
+ *
+ * The members are ranked for each segment, with the leader last. The first one uploads at once, and each further one
+ * after a delay. So a member without access to the bucket blocks nothing. Two uploads of one segment are harmless.
+ */
+import { crc32 } from '../base/checksum.ts'
+import { inSlices } from '../base/time-slice.ts'
+import { isOffloaded, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
+import { Failures } from './failures.ts'
+import { asBucketError } from './store.ts'
+import { type UploadOptions, upload } from './upload.ts'
+import type { Verifier } from './verifier.ts'
+
+/** Every checkpoint has a row for each object, live or to be deleted. With this many of either kind, uploads stop. */
+export const OBJECTS_MAX = 200_000
+/** The last segment of a partition counts as closed when it has not grown for this long. */
+export const IDLE_SEGMENT_MS = 3_600_000
+const TAKEOVER_MS = 10_000
+/** An object is built in memory. Several uploads run at once only if their segments together are this small. */
+const RUNNING_BYTES_MAX = 128 * 1024 * 1024
+const RUNNING_MAX = 4
+
+export interface UploaderOptions extends UploadOptions {
+  readonly own: string
+  /** The members that this node can reach, itself included, without the leader. Sorted. */
+  readonly followers: () => readonly string[]
+  readonly isLocal: (segment: StreamSegment) => boolean
+  /** Whether this node's last test of the bucket has succeeded. */
+  readonly hasAccess: () => boolean
+  readonly verifier: Verifier
+}
+
+export class Uploader {
+  readonly failures: Failures
+  readonly #options: UploaderOptions
+  /** When this node first saw each row as the last of its partition, and as ready for an upload. A seal makes a new row. */
+  readonly #idleSince = new WeakMap<StreamSegment, number>()
+  readonly #dueSince = new WeakMap<StreamSegment, number>()
+  /** The segments to upload. The next one is at the end. */
+  #queue: StreamSegment[] = []
+  readonly #running = new Set<string>()
+  #runningBytes = 0
+
+  constructor(options: UploaderOptions) {
+    this.#options = options
+    this.failures = new Failures(options, 'a segment cannot be uploaded to the bucket')
+  }
+
+  get isAtLimit(): boolean {
+    const { totals, deletions } = this.#options.machine.bucket.current!
+    return Math.max(totals.objects, deletions.size) >= OBJECTS_MAX
+  }
+
+  /** Plans the uploads anew, and begins the first ones. */
+  async check(): Promise<void> {
+    const { clock, isLocal, own, verifier } = this.#options
+    const followers = this.#options.followers()
+    const damaged = verifier.damaged().filter((segment) => !segment.object.isLost || isLocal(segment))
+    const pending = new Set(damaged.map(({ name }) => name))
+    const [assigned, overdue]: [StreamSegment[], StreamSegment[]] = [[], []]
+    await inSlices(clock, this.#due(), (segment) => {
+      const position = followers.indexOf(own)
+      const rank = position < 0 ? followers.length : (position + crc32(Buffer.from(segment.name))) % followers.length
+      pending.add(segment.name)
+      if (rank === 0) assigned.push(segment)
+      else if (this.#ageIn(this.#dueSince, segment) >= rank * TAKEOVER_MS) overdue.push(segment)
+    })
+    this.failures.keep((name) => pending.has(name))
+    // A member that is only slow works from its oldest segment on, so the others begin with its newest.
+    this.#queue = [...overdue.reverse(), ...assigned, ...damaged]
+    this.#beginNext()
+  }
+
+  #due(): StreamSegment[] {
+    const { bucket } = this.#options.machine
+    const current = bucket.current!
+    const closed = (this.isAtLimit ? [] : [...bucket.unoffloaded()])
+      .filter(({ segment, isLast }) => !isLast || this.#ageIn(this.#idleSince, segment) >= IDLE_SEGMENT_MS)
+      .map(({ segment }) => segment)
+      .sort((a, b) => b.index - a.index)
+    if (current.totals.borrowed === 0) return closed
+    return [
+      ...bucket
+        .offloaded()
+        .filter(({ object }) => current.isBorrowed(object))
+        .reverse(),
+      ...closed,
+    ]
+  }
+
+  #ageIn(since: WeakMap<StreamSegment, number>, segment: StreamSegment): number {
+    const nowMs = this.#options.clock.now()
+    if (!since.has(segment)) since.set(segment, nowMs)
+    return nowMs - since.get(segment)!
+  }
+
+  #beginNext(): void {
+    const { hasAccess, isLocal, machine, onFatal, signal } = this.#options
+    while (this.#queue.length > 0 && this.#running.size < RUNNING_MAX && hasAccess() && !signal.aborted) {
+      const segment = this.#queue.at(-1)!
+      const [{ name }, bytes] = [segment, segment.pages * PAGE_BYTES]
+      if (this.#running.size > 0 && this.#runningBytes + bytes > RUNNING_BYTES_MAX) return
+      this.#queue.pop()
+      if (machine.bucket.segment(name) !== segment || this.#running.has(name) || !this.failures.mayTry(name)) continue
+      if (segment.object === undefined && (this.isAtLimit || !isLocal(segment))) continue
+      this.#running.add(name)
+      this.#runningBytes += bytes
+      this.#run(segment)
+        .catch((error: unknown) => this.failures.add(name, asBucketError(error)))
+        .then(() => {
+          this.#running.delete(name)
+          this.#runningBytes -= bytes
+          this.#beginNext()
+        })
+        .catch(onFatal)
+    }
+  }
+
+  async #run(segment: StreamSegment): Promise<void> {
+    const { verifier } = this.#options
+    if (!isOffloaded(segment)) return await upload(this.#options, segment, 'write')
+    if (verifier.isDamaged(segment)) {
+      // The store may have been wrong, or an operator may have put the object back.
+      const error = await verifier.verify(segment, 'full')
+      if (error?.isDamage) await upload(this.#options, segment, 'write')
+      else if (error !== undefined) throw error
+    } else if (this.#options.machine.bucket.current!.isBorrowed(segment.object)) {
+      await upload(this.#options, segment, 'copy').catch(async (error: unknown) => {
+        if (asBucketError(error).isDamage) await verifier.verify(segment, 'full')
+        throw error
+      })
+    }
+  }
+}

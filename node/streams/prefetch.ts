@@ -1,0 +1,24 @@
+/** Downloads for a reader of several partitions. It reads them in turn, and would otherwise wait for each one alone. */
+import type { Machine, SealedRange } from '../machine/index.ts'
+import type { SegmentReader } from './segment-reader.ts'
+
+/**
+ * Like `SegmentReader.prefetch` for the reader's next read. If that read must wait, the downloads for the other
+ * partitions begin too. `offsetsOf` returns the reader's offsets in all partitions.
+ */
+export function prefetchPartitions(
+  { reader, machine }: { readonly reader: Pick<SegmentReader, 'prefetch'>; readonly machine: Pick<Machine, 'bucket'> },
+  next: Pick<SealedRange, 'segment' | 'offset' | 'partition'>,
+  bytes: number,
+  offsetsOf: () => readonly number[],
+): Promise<void> | undefined {
+  const pending = next.segment.object && reader.prefetch(next.segment, next.offset, bytes)
+  if (pending === undefined) return undefined
+  const offsets = offsetsOf()
+  for (let i = 1; i < offsets.length; i++) {
+    const partition = (next.partition + i) % offsets.length
+    const segment = machine.bucket.segmentAt(next.segment.name, offsets[partition]!, partition)
+    if (segment !== undefined) void reader.prefetch(segment, offsets[partition]!, bytes, 'ifRoom')
+  }
+  return pending
+}

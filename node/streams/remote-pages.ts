@@ -1,0 +1,30 @@
+/** The bucket as a source of pages, besides the local files and the peers. node/bucket/reader.ts implements it. */
+import type { OffloadedSegment } from '../machine/index.ts'
+import type { SegmentPage } from './page.ts'
+
+export interface RemoteRead {
+  readonly bytes: Uint8Array
+  readonly isIntact: readonly boolean[]
+  /** Why some pages are not intact. */
+  readonly problem?: string | undefined
+  /** True if all of those are missing or damaged in the bucket, and not just unavailable. */
+  readonly isDamage: boolean
+}
+
+/** `ifRoom` is for blocks that the reader can do without for now: they are downloaded only if the cache has room. */
+export type Urgency = 'now' | 'ifRoom'
+
+export interface RemotePages {
+  /** Waits for the bucket for a few seconds at most. The download continues after that. */
+  read(segment: OffloadedSegment, page: number, count: number): Promise<RemoteRead>
+  /** Returns a few pages among which the last page that `fits` is. Undefined if the bucket does not tell. */
+  narrow(
+    segment: OffloadedSegment,
+    fits: (page: SegmentPage) => boolean,
+  ): Promise<[first: number, end: number] | undefined>
+  /**
+   * Begins the download for a read of `bytes` at this offset. Returns undefined if that read would not wait, and
+   * otherwise a promise that resolves when the caller should ask again.
+   */
+  prefetch(segment: OffloadedSegment, offset: number, bytes: number, urgency: Urgency): Promise<void> | undefined
+}
