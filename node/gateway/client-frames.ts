@@ -20,6 +20,7 @@ import {
   readErrorDetails,
 } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
+import type { BucketTask } from '../../wire/model/management/bucket.ts'
 import type { MessageRef, MessageState } from '../../wire/model/queued-message.ts'
 import { OLDEST_OFFSET, type StreamCursor } from '../../wire/model/stream.ts'
 import { truncate } from '../../wire/values/truncate.ts'
@@ -98,6 +99,8 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof fields.key === 'string' && { key: fields.key }),
     ...(what === 'readStream' && { cursor: readCursor(cursor) }),
     ...(place !== undefined && { place: readPlace(place) }),
+    ...(fields.refer === true && { refer: true }),
+    ...(what === 'bucketTask' && { task: readTask(fields.task) }),
   }
 }
 
@@ -133,6 +136,14 @@ function readCursor(value: unknown): StreamCursor {
     ...(isList(deletionsFrom) && { deletionsFrom }),
     ...((value as StreamCursor).keepsTombstones === true && { keepsTombstones: true }),
   }
+}
+
+function readTask(value: unknown): BucketTask {
+  const { kind, url, key, deleteOrphans, full } = (value ?? {}) as Readonly<Record<string, unknown>>
+  if (kind === 'check') return { kind, deleteOrphans: deleteOrphans === true, full: full === true }
+  if (kind === 'testAccess' && typeof url === 'string') return { kind, url }
+  if (kind === 'confirmLoss' && typeof key === 'string') return { kind, key }
+  throw new MeshError('Protocol', 'the query has no valid task')
 }
 
 function readPlace(value: unknown): BackupCursor {

@@ -38,6 +38,11 @@ export interface RedisServices {
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
+   * Downloads the offloaded entries that the transactions would deliver again, since a reply cannot fail once its write
+   * is applied. Undefined if there are none. Rejects with MeshError.
+   */
+  preload(transactions: readonly RedisTransaction[]): Promise<void> | undefined
+  /**
    * Reads the bodies of a result's messages from the log. The log may have dropped removed messages unless the result
    * is pinned. `onBytes` gets the size of each message, and may throw to end the read. Rejects with MeshError.
    */

@@ -8,6 +8,7 @@ import type { ClientSession } from '../client-session.ts'
 /** The action under which each of these queries appears in the audit log. */
 const actions: Partial<Record<Query['what'], string>> = {
   backup: 'backup',
+  bucketTask: 'checkBucket',
   definitions: 'exportDefinitions',
   dryRun: 'importDefinitions',
 }
@@ -22,10 +23,13 @@ export class QueryAudit {
   }
 
   /**
-   * Logs a permitted backup or export of definitions. These consist of many queries, so only the first part gets an
-   * audit line, and the first query after the client has moved to another connection.
+   * Logs a permitted backup, export of definitions or deletion of orphans. These consist of many queries, so only the
+   * first part gets an audit line, and the first query after the client has moved to another connection.
    */
-  allowed(session: ClientSession, { what, name, place }: Query): void {
+  allowed(session: ClientSession, { what, name, place, task, consistent }: Query): void {
+    // Only the first query of a task is a consistent one.
+    const deletes = task?.kind === 'check' && task.deleteOrphans
+    if (deletes && (this.#isNew(session, what) || consistent)) this.#write(session, what, 'orphans', 'done')
     if (what !== 'backup' && what !== 'definitions') return
     const isFirstPart = what === 'backup' ? place === undefined : !name
     if (this.#isNew(session, what) || isFirstPart) this.#write(session, what, 'cluster', 'done')

@@ -45,10 +45,12 @@ const ENTRY_WAIT_MS = 2_000
 const SPARSE_FACTOR = 32
 /** The most ranges of messages that `readPinned` reads from the log in one batch. */
 const RANGES_PER_READ = 1_024
+/** A reader that does not wait for the bucket repeats a failed read after this time. */
+const BUCKET_RETRY_MS = 500
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
-  readonly replica: { readonly machine: Pick<Machine, 'streams'>; readonly isAlone: boolean }
+  readonly replica: { readonly machine: Pick<Machine, 'streams' | 'bucket'>; readonly isAlone: boolean }
   readonly bodies: BodyReader
   readonly segments: () => SegmentReader
   readonly clock: Clock
@@ -89,6 +91,7 @@ export class PartitionReader {
     bytesMax,
     withAborted,
     codecs,
+    download,
   }: PartitionRead): Promise<PartitionPage> {
     const most = Math.min(bytesMax, PAGE_BYTES_MAX)
     const plan = () => {
@@ -98,7 +101,27 @@ export class PartitionReader {
         throw new MeshError('OffsetGone', `the offset ${offset} of '${stream}' has been removed`)
       return view.plan(offset, end, most, PAGE_MESSAGES_MAX, withAborted)
     }
-    return this.readPlanned(stream, plan, most, codecs)
+    if (download === undefined || this.#options.replica.machine.bucket.current === undefined)
+      return this.readPlanned(stream, plan, most, codecs)
+    return this.#readWithoutWaiting(plan, { stream, bytesMax: most, codecs, download })
+  }
+
+  async #readWithoutWaiting(
+    makePlan: () => Plan,
+    { stream, bytesMax, codecs, download }: Pick<PartitionRead, 'stream' | 'bytesMax' | 'codecs' | 'download'>,
+  ): Promise<PartitionPage> {
+    const { clock, segments } = this.#options
+    const { sealed } = makePlan()
+    const downloading = sealed && segments().prefetch(sealed.segment, sealed.offset, bytesMax, download)
+    if (downloading !== undefined) return { messages: [], ranges: [], pending: (retry) => void downloading.then(retry) }
+    return await this.readPlanned(stream, makePlan, bytesMax, codecs).catch((error: unknown) => {
+      if (sealed?.segment.object === undefined || (error as MeshError).code !== 'Overloaded') throw error
+      return {
+        messages: [],
+        ranges: [],
+        pending: (retry) => void clock.setTimer(BUCKET_RETRY_MS, retry),
+      }
+    })
   }
 
   /**

@@ -100,6 +100,7 @@ export class QueryPermissions {
         if (session.user.kind !== 'user') session.require('admin')
         return
       case 'backup':
+      case 'bucketTask':
       case 'definitions':
       case 'users':
       case 'digestToken':

@@ -18,10 +18,17 @@ import {
 } from '../../../wire/frames/session.ts'
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
+import {
+  BUCKET_VERSION,
+  type BucketStatus,
+  type BucketTask,
+  type TaskProgress,
+} from '../../../wire/model/management/bucket.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
 import type { StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
 import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
+import { within } from '../../base/clock.ts'
 import type {
   DeadLetterFilter,
   Destinations,
@@ -83,6 +90,8 @@ const CONSUMERS_MAX = 1_000
 const STATS_BYTES_MIN = 100
 /** A lower bound for the encoded field names of one route or binding. Used to estimate the size of an answer. */
 const ROUTE_BYTES_MIN = 20
+/** In a cluster with offloaded segments, a session's read delays its next one for at most this long. */
+const BUCKET_WAIT_MS = 50
 
 /** Provides the node's status, as served at `/status`, for the query `cluster`. */
 export interface StatusReport {
@@ -95,7 +104,7 @@ export interface BackupProvider {
    * Returns the part of a backup at the cursor `place`, or the first part. Rejects with Forbidden if the user may not
    * take a backup.
    */
-  part(user: User, place: BackupCursor | undefined): Promise<BackupPart>
+  part(user: User, place: BackupCursor | undefined, refers?: boolean): Promise<BackupPart>
   /**
    * Returns the next page of the exported definitions. `after` is the last queue of the previous page. Throws Forbidden
    * if the user may not export definitions.
@@ -107,6 +116,10 @@ export interface QueriesNode {
   readonly report: StatusReport
   readonly backups: BackupProvider
   readonly segments: { readonly reader: SegmentReader }
+  readonly bucket: {
+    status(): Promise<BucketStatus | null>
+    runTask(id: string, task: BucketTask): Promise<TaskProgress>
+  }
 }
 
 export class Queries implements QueryHandler {
@@ -314,17 +327,19 @@ export class Queries implements QueryHandler {
       case 'definitions':
         return async () => this.#node.backups.definitions(user, name)
       case 'backup':
-        return async () => await this.#node.backups.part(user, place)
+        return async () => await this.#node.backups.part(user, place, query.refer)
       default:
         return undefined
     }
   }
 
-  /** Runs `read` after the session's previous read has finished. */
+  /** Runs `read` after the session's previous read has finished, or seems to wait for the bucket. */
   #serialize<Value>(session: ClientSession, read: () => Promise<Value>): Promise<Value> {
     const last = this.#readings.get(session) ?? Promise.resolve()
     const reading = last.then(read, read)
-    this.#readings.set(session, reading)
+    const untilSlow = () => within(this.#clock, BUCKET_WAIT_MS, reading).catch(() => {})
+    const mayDownload = Boolean(this.#replica.machine.bucket.current?.totals.objects)
+    this.#readings.set(session, mayDownload ? last.then(untilSlow, untilSlow) : reading)
     return reading
   }
 
@@ -409,6 +424,13 @@ export class Queries implements QueryHandler {
       }
       case 'exchanges':
         return listOf(exchangeRows(machine, permissions, query.after), query)
+      case 'bucket':
+        return this.#node.bucket.status()
+      case 'bucketTask':
+        // A member with an older release would not understand the node's query.
+        if (machine.version < BUCKET_VERSION)
+          throw new MeshError('Unsupported', `a bucket needs machine version ${BUCKET_VERSION}`)
+        return this.#node.bucket.runTask(name, query.task!)
       case 'limits':
         return machine.limits()
       case 'virtualHosts': {

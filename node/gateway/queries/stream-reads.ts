@@ -2,6 +2,7 @@
  * Serves readers that have a cursor over all partitions of a stream: those of the SDK, and AMQP's consumers. A reader
  * has no replicated state: it long-polls its own node for the messages from an offset on.
  */
+
 import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
 import type { ByteParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -20,8 +21,10 @@ import {
   type StreamPage,
 } from '../../../wire/model/stream.ts'
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
+import { within } from '../../base/clock.ts'
 import type { Machine, ReadPlan } from '../../machine/index.ts'
 import { isCopiedWhenSent } from '../../net/frame-socket.ts'
+import { prefetchPartitions } from '../../streams/prefetch.ts'
 import { KeyCounts } from './compacted/key-counts.ts'
 import { CompactedReads } from './compacted/reads.ts'
 import { readChain } from './key-chain.ts'
@@ -36,11 +39,13 @@ import {
 
 /** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
+/** In a stream with offloaded segments, so many partitions are searched for a time at once. */
+const SEARCHES_MAX = 16
 
 export class StreamReads {
   readonly keyCounts: KeyCounts
   readonly #options: PartitionReaderOptions
-  readonly #machine: Pick<Machine, 'streams'>
+  readonly #machine: Pick<Machine, 'streams' | 'bucket'>
   readonly #reader: PartitionReader
   readonly #compacted: CompactedReads
 
@@ -58,8 +63,12 @@ export class StreamReads {
     if (info === undefined) throw noSuchStreamError(name)
     if (wallMs === undefined) return info
     const offsets: number[] = []
-    for (const found of this.#machine.streams.findTime(name, wallMs)!) {
-      offsets.push(typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs))
+    const [all, segments] = [this.#machine.streams.findTime(name, wallMs)!, this.#options.segments]
+    const search = (found: (typeof all)[number]) =>
+      typeof found === 'number' ? found : segments().offsetAtTime(found, wallMs)
+    while (offsets.length < all.length) {
+      const some = all.slice(offsets.length, offsets.length + (info.offloadedBytes ? SEARCHES_MAX : 1))
+      offsets.push(...(some.every((each) => typeof each === 'number') ? some : await Promise.all(some.map(search))))
     }
     // The stream may have changed during the search by time. Search again if it was replaced or got more partitions.
     const now = this.#machine.streams.info(name)
@@ -82,7 +91,11 @@ export class StreamReads {
       if (plan.ranges.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
     }
-    if (isReadable()) return done(unseen)
+    if (isReadable()) {
+      const download = this.#download(name, unseen)
+      if (download === undefined) return done(unseen)
+      return void within(this.#options.clock, Math.min(cursor.waitMs, WAIT_MS_MAX), download).then(() => done(unseen))
+    }
     const end = (isOver: boolean) => {
       if (!isOver && !isReadable()) return
       cancel()
@@ -98,6 +111,9 @@ export class StreamReads {
     if (this.#machine.streams.cleaning(name, 0) !== undefined)
       return this.#compacted.read(name, cursor, () => this.#plan(name, cursor))
     if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
+    // A session's reads run one at a time, so the wait for the bucket belongs to `whenReadable`.
+    if (this.#download(name, cursor) !== undefined)
+      throw new MeshError('Overloaded', `the bucket has not sent the next messages of the stream '${name}' yet`)
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
     const { offsets, gap = page.lost, searched, ranges } = page.plan
     if (gap !== undefined) return gapAt(offsets, gap)
@@ -125,6 +141,16 @@ export class StreamReads {
     if (store !== undefined) return store
     if (this.#machine.streams.info(name) !== undefined) throw new MeshError('Precondition', notAStoreText(name))
     throw new MeshError('NotFound', streamNameProblem(name) ?? `there is no store '${name}'`)
+  }
+
+  /** Returns the download for which the reader's next read would wait, if any. */
+  #download(name: string, cursor: StreamCursor): Promise<void> | undefined {
+    const machine = this.#machine
+    const plan = machine.bucket.current && machine.streams.planRead(name, cursor, 1, 1)
+    return (
+      plan?.sealed &&
+      prefetchPartitions({ machine, reader: this.#options.segments() }, plan.sealed, PAGE_BYTES_MAX, () => plan.offsets)
+    )
   }
 
   #plan(name: string, cursor: StreamCursor): ReadPlan {

@@ -19,7 +19,7 @@ const RANGE_DISTANCE_MAX = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'watchQueues'>
+    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'watchQueues'>
     readonly wallNow: () => number
   }
 }
@@ -121,6 +121,12 @@ export class RedisGateway {
       }
     }
     return all
+  }
+
+  preload(transactions: readonly RedisTransaction[]): Promise<void> | undefined {
+    const { machine } = this.#replica
+    const entries = machine.bucket.current && machine.redis.offloadedRedeliveries(transactions, this.#replica.wallNow())
+    return entries?.length ? this.#sealed.preload(entries) : undefined
   }
 
   async withIds(

@@ -2,6 +2,7 @@
  * Reads Redis stream entries and their ids from segment files. The state machine cannot read those files, so this also
  * looks up the ids and offsets of sealed entries that it needs to apply a Redis transaction.
  */
+import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
 import type { IdRange, SealedIds } from '../../../wire/redis/operations.ts'
@@ -65,6 +66,20 @@ export class SealedReads {
       }
     }
     return entries
+  }
+
+  /** Reads these entries, as far as they fit into a reply, so that the bucket's cache has them. Rejects as the reader does. */
+  async preload(entries: readonly { readonly segment: StreamSegment; readonly offset: number }[]): Promise<void> {
+    let [last, bytes] = [{ name: '', offset: 0, count: 0 }, 0]
+    for (const { segment, offset } of entries) {
+      if (bytes >= BYTES_MAX) return
+      if (segment.name === last.name && offset >= last.offset && offset < last.offset + last.count) continue
+      const read = await this.#segments().read(segment, offset, 1, 1)
+      if (!('ranges' in read))
+        throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are lost`)
+      last = { ...read.ranges[0]!, name: segment.name }
+      bytes += read.buffer.length
+    }
   }
 
   /**

@@ -6,7 +6,9 @@
  * Unlike in Kafka, a session belongs to its connection. It ends when a partition has an error, so it holds only
  * partitions that exist. A client answers the end of its session with a full request.
  */
+
 import { randomInt } from 'node:crypto'
+import type { PendingRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { Code, type Failure } from '../errors.ts'
@@ -146,6 +148,15 @@ export class FetchSession {
         if (partition !== undefined) this.due.add(partition)
       }
       if (this.due.size > 0) this.#wake()
+    })
+  }
+
+  /** Makes the partition due when its download from the bucket has ended. */
+  makeDueAfter(partition: FetchedPartition, pending: PendingRead): void {
+    pending(() => {
+      if (this.topics.get(partition.topic.name)?.partitions.get(partition.number) !== partition) return
+      this.due.add(partition)
+      this.#wake()
     })
   }
 

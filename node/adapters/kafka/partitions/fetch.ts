@@ -147,6 +147,7 @@ class ResponseBuilder {
       fetch ??= new PartitionFetch(this.#context, partition, this.#isCommitted)
       this.#fetches.set(partition, fetch)
       await fetch.read(topic.stream!, offsets, this.#budget)
+      if (fetch.pending !== undefined) this.#session.makeDueAfter(partition, fetch.pending)
     } catch (error) {
       // If some records were read, return them. The client then gets the error with its next request.
       const failure = failureOf(error, readErrors)

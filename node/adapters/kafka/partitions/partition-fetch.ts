@@ -1,4 +1,5 @@
 /** Collects the record batches of one partition for one Fetch response, within the response's size limits. */
+import type { PendingRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
 import type { RequestContext } from '../request-context.ts'
@@ -14,6 +15,8 @@ const RECORD_BYTES = 8
 /** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
 const BACKLOG_BYTES = 256 * 1024
 const BACKLOG_READS = 8
+/** So many partitions of a response begin their downloads from the bucket even if the node's cache is full. */
+const URGENT_DOWNLOADS = 2
 
 /** The size limit that all partitions of a response share. */
 export class Budget {
@@ -21,6 +24,8 @@ export class Budget {
   used = 0
   /** The size of the records that were read but did not fit. */
   discarded = 0
+  /** The number of partitions that wait for the bucket. */
+  downloads = 0
   /** Whether a record did not fit into the response. */
   isFull = false
 
@@ -44,6 +49,8 @@ export class PartitionFetch {
   /** The offset at which the next read begins. `#sentEnd` is the offset after the last record batch in the response. */
   offset: number
   #sentEnd: number
+  /** Set while the next records are on their way from the bucket. */
+  pending: PendingRead | undefined
   readonly #context: RequestContext
   readonly #wanted: FetchedPartition
   readonly #isCommitted: boolean
@@ -103,13 +110,21 @@ export class PartitionFetch {
       },
     }
     const source = { stream: stream.name, streamId: stream.id, partition, end, withAborted: !this.#isCommitted }
+    if (this.pending !== undefined) budget.downloads--
+    this.pending = undefined
+    const download = budget.downloads < URGENT_DOWNLOADS ? 'now' : 'ifRoom'
     while (this.offset < end && !this.isFull) {
       const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
       // A stored batch is read whole. So stop if another batch of the previous one's size would not fit.
       const page =
         bytesMax > 0 && bytesMax >= this.#batchBytes
-          ? await visitPage(context, { ...source, offset: this.offset, bytesMax, codecs }, visitor)
+          ? await visitPage(context, { ...source, offset: this.offset, bytesMax, codecs, download }, visitor)
           : undefined
+      this.pending = page?.pending
+      if (this.pending !== undefined) {
+        budget.downloads++
+        break
+      }
       this.offset = page?.offset ?? this.offset
       // A page that has stopped at a first batch that is too large is read again, as single records.
       this.isFull = page === undefined || (page.isStopped && limit() === most)

@@ -1,7 +1,7 @@
 /** Reads the records of one partition from the node's replica. */
 import { releaseBuffer } from '../../../../wire/collections/buffer-pool.ts'
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
-import type { PartitionPage, PartitionRead } from '../../../../wire/frames/partition-page.ts'
+import type { PartitionPage, PartitionRead, PendingRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
 import type { KafkaRecord } from '../../../record-batches/format.ts'
 import { Code, KafkaError, type Translation } from '../errors.ts'
@@ -44,6 +44,8 @@ export interface RecordVisitor {
 interface Visited {
   readonly offset: number
   readonly isStopped: boolean
+  /** See `PartitionPage`. */
+  readonly pending?: PendingRead
 }
 
 /** Reads once from the partition, and visits the records. */
@@ -53,6 +55,7 @@ export async function visitPage(
   visitor: RecordVisitor,
 ): Promise<Visited> {
   const page = await view.readPartition(read)
+  if (page.pending !== undefined) return { offset: read.offset, isStopped: false, pending: page.pending }
   if (page.lost !== undefined) {
     const [partition, first, count] = page.lost
     warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })

@@ -9,7 +9,7 @@ import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
-import { type Configs, configOf, configsOf, defaultsOf, listOf, streamSettingsOf } from './settings.ts'
+import { type Configs, checkSupported, configOf, configsOf, defaultsOf, listOf, streamSettingsOf } from './settings.ts'
 
 const translation: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
@@ -40,10 +40,17 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
+    checkSupported(configs, host.publicFacts.version)
     // The binding to the topic's own name needs `subscribe`, which no Kafka ACL grants. With `configure`, a user
     // may create the topic without it. `queues` has always needed both.
     const unbound = !may('subscribe', name) && !may('queues', name) && { bind: [] }
-    await raw.command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })
+    await raw
+      .command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })
+      .catch((error: unknown) => {
+        // As in Kafka, tiered storage without a store or with compaction is an invalid config.
+        const isUnfit = error instanceof MeshError && error.code === 'Precondition' && streamSettingsOf(configs).offload
+        throw isUnfit ? new KafkaError(Code.invalidConfig, error.message) : error
+      })
   }
 }
 

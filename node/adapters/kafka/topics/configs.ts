@@ -10,6 +10,7 @@ import {
   type Configs,
   ConfigType,
   checkedConfig,
+  checkSupported,
   configOf,
   configsOf,
   consistent,
@@ -135,6 +136,7 @@ async function alter(
   for (;;) {
     const stream = await findStream(context, resourceName)
     const changedConfigs = change(configsOf(stream))
+    checkSupported(changedConfigs, context.host.publicFacts.version)
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }
     const { count } = stream.retention
     const retention = { ...wanted.retention, ...(count && { count }) }

@@ -3,6 +3,7 @@
  * stream's own settings instead, because clients of other protocols may change them. The cleaner reads its configs
  * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
  */
+import { BUCKET_VERSION } from '../../../../wire/model/management/bucket.ts'
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
@@ -58,7 +59,7 @@ export const settings: Readonly<Record<string, Setting>> = {
   'remote.copy.lag.ms': long(0, -1),
   'remote.log.copy.disable': off,
   'remote.log.delete.on.disable': off,
-  'remote.storage.enable': { ...off, allowed: ['false'] },
+  'remote.storage.enable': off,
   'retention.bytes': long(-1, Number.NEGATIVE_INFINITY),
   'retention.ms': long(604_800_000, -1),
   'segment.bytes': int(1_073_741_824, 1_048_576),
@@ -118,8 +119,22 @@ export function consistent(configs: Configs): Configs {
   throw new KafkaError(Code.invalidConfig, `the topic config '${least}' must not exceed '${most}'`)
 }
 
+/** Throws KafkaError if the cluster's machine version would ignore one of the configs. */
+export function checkSupported(configs: Configs, machineVersion: number): void {
+  if (machineVersion >= BUCKET_VERSION || !streamSettingsOf(configs).offload) return
+  throw new KafkaError(
+    Code.invalidConfig,
+    `the topic config 'remote.storage.enable' needs machine version ${BUCKET_VERSION}`,
+  )
+}
+
 /** Returns the stream settings that implement these configs. */
-export function streamSettingsOf(configs: Configs): { retention: RetentionLimits; compacted: boolean; config: string } {
+export function streamSettingsOf(configs: Configs): {
+  retention: RetentionLimits
+  compacted: boolean
+  offload: boolean
+  config: string
+} {
   const policy = listOf(configOf(configs, 'cleanup.policy'))
   const limitOf = (name: string) => {
     const value = Number(configOf(configs, name))
@@ -128,7 +143,8 @@ export function streamSettingsOf(configs: Configs): { retention: RetentionLimits
   const [ageMs, bytes] = [limitOf('retention.ms'), limitOf('retention.bytes')]
   const retention = { ...(ageMs && { ageMs }), ...(bytes && { bytes }) }
   const config = Object.keys(configs).length === 0 ? '' : JSON.stringify(configs)
-  return { retention, compacted: policy.includes('compact'), config }
+  const offload = configOf(configs, 'remote.storage.enable') === 'true'
+  return { retention, compacted: policy.includes('compact'), offload, config }
 }
 
 /**
@@ -142,7 +158,7 @@ export function defaultsOf(configs: Configs): ProtocolDefaults {
   return { protocol, names: 'retention.bytes' in configs ? ['ageMs', 'binding'] : STREAM_DEFAULTS }
 }
 
-/** Returns a topic's configs: those that were set, corrected to match the stream's actual retention and compaction. */
+/** Returns a topic's configs: those that were set, corrected to match the stream's actual settings. */
 export function configsOf(stream: StreamMetadata): Configs {
   const configs = { ...storedConfigs(stream.config) }
   const isCompacted = stream.isCompacted || stream.isStore
@@ -152,7 +168,8 @@ export function configsOf(stream: StreamMetadata): Configs {
   if (policy.includes('compact') !== isCompacted || (hasLimits && !policy.includes('delete'))) {
     configs['cleanup.policy'] = isCompacted ? (hasLimits ? 'compact,delete' : 'compact') : 'delete'
   }
-  const { retention } = streamSettingsOf(configs)
+  const { retention, offload } = streamSettingsOf(configs)
+  if (offload !== (stream.offload === true)) configs['remote.storage.enable'] = String(!offload)
   if (retention.ageMs !== ageMs) configs['retention.ms'] = String(ageMs ?? -1)
   if (retention.bytes !== bytes) configs['retention.bytes'] = String(bytes ?? -1)
   return configs

@@ -300,6 +300,8 @@ export class Executor {
         step.transaction = await withSealedIds(redis, reads.view, step.transaction, needs, attempt, this.#output.signal)
       }
       const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
+      const download = writes ? redis.preload(transactions) : undefined
+      if (download !== undefined) await download
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
       const needsIds = stop !== undefined && 'needs' in stop
       if (needsIds && results.length === 0) {
