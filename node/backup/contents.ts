@@ -6,6 +6,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { bucketUrlOf } from '../../wire/model/management/bucket.ts'
 import { messageCount } from '../../wire/model/stream.ts'
 import { CheckpointFormatError, CheckpointReader, IndexSet, Machine, PAGE_BYTES } from '../machine/index.ts'
 import { LostMessages } from '../streams/lost-messages.ts'
@@ -44,6 +45,28 @@ export interface BackupState {
   readonly missingPages: number
   /** Number of messages that the backup's segments mark as lost. */
   readonly lostMessages: number
+  readonly refersTo: BucketReference | undefined
+}
+
+/** The objects that a backup needs, because it was made with `refer`. */
+export interface BucketReference {
+  /** The bucket and the prefix, as `s3://name/prefix`. */
+  readonly url: string
+  /** The number of objects. */
+  readonly objects: number
+  /** The cluster that was backed up deletes none of them before this time. */
+  readonly validUntil: Date
+}
+
+function referenceOf({ bucket: { current }, wallMs }: Machine): BucketReference | undefined {
+  if (current === undefined) return undefined
+  const { objects, borrowed } = current.totals
+  // Only the backup of a stopped node can have borrowed objects. Their owner promises nothing to this backup.
+  return {
+    url: bucketUrlOf(current),
+    objects,
+    validUntil: new Date(wallMs + (borrowed > 0 ? 0 : current.deleteAfterMs)),
+  }
 }
 
 /** Counts the streams and their messages, for the report of a verification or a restore. Empty if there are none. */
@@ -90,6 +113,8 @@ export async function readContents(stream: BackupStream, group: number): Promise
   if (!isKnown) return { ...described, hash, state: undefined }
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))
+  const refersTo = described.info.refers && referenceOf(machine)
+  if (refersTo === undefined) machine.forgetObjects()
   machine.leaveCluster(firstIndexAfter(described.info.index), described.membership.clusterId)
   // Verifies that the checkpoint from which the members of the new cluster will start can be read.
   const checkpoint = machine.checkpoint()
@@ -102,9 +127,10 @@ export async function readContents(stream: BackupStream, group: number): Promise
   for (const index of checkpoint.references()) if (!entries.has(index)) missingEntries++
   const missingPages = machine.streams
     .segments()
+    .filter(({ object }) => object === undefined)
     .reduce((sum, each) => sum + each.pages - (pages.get(each.name) ?? 0), 0)
   const lostMessages = [...lost.values()].reduce((sum, { count }) => sum + count, 0)
-  return { ...described, hash, state: { machine, missingEntries, missingPages, lostMessages } }
+  return { ...described, hash, state: { machine, missingEntries, missingPages, lostMessages, refersTo } }
 }
 
 function firstIndexAfter(index: LogIndex): LogIndex {

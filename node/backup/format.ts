@@ -11,10 +11,10 @@ import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
 /**
- * The newest version of the backup format, which adds the pages of stream segments. A backup without segments is
- * written in format 1, so that older releases can read it.
+ * The newest version of the backup format, which refers to the bucket for the pages of offloaded segments. Format 2 has
+ * the pages of all segments, and format 1 has no segments. The lowest possible format is written, for older releases.
  */
-export const BACKUP_FORMAT = 2
+export const BACKUP_FORMAT = 3
 export const HEAD_BYTES = 12
 export const RECORD_HEAD_BYTES = 12
 const MAGIC = Buffer.from('meshmqBK')
@@ -47,6 +47,8 @@ export interface BackupInfo {
   readonly madeAtMs: number
   /** The release that made the backup. */
   readonly release: string
+  /** Set in format 3: the pages of offloaded segments are left out. */
+  readonly refers?: true
 }
 
 export interface BackupRecord {
@@ -54,16 +56,19 @@ export interface BackupRecord {
   readonly body: Uint8Array
 }
 
-export function encodeInfo(mark: SnapshotMark, rest: Pick<BackupInfo, 'chunks' | 'madeAtMs' | 'release'>): Uint8Array {
+export function encodeInfo(
+  mark: SnapshotMark,
+  rest: Pick<BackupInfo, 'chunks' | 'madeAtMs' | 'release' | 'refers'>,
+): Uint8Array {
   const membership = Buffer.from(mark.membership.data).toString('base64')
   const info: BackupInfo = { index: mark.index, term: mark.term, membership, ...rest }
   return Buffer.from(JSON.stringify(info))
 }
 
-export function encodeHead(hasSegments: boolean): Uint8Array {
+export function encodeHead(hasSegments: boolean, refers = false): Uint8Array {
   const head = Buffer.alloc(HEAD_BYTES)
   MAGIC.copy(head)
-  head.writeUInt32LE(hasSegments ? BACKUP_FORMAT : 1, MAGIC.length)
+  head.writeUInt32LE(refers ? BACKUP_FORMAT : hasSegments ? 2 : 1, MAGIC.length)
   return head
 }
 

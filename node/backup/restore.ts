@@ -19,7 +19,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
-import { type BackupState, readContents, streamCountsOf } from './contents.ts'
+import { type BackupState, type BucketReference, readContents, streamCountsOf } from './contents.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
@@ -68,6 +68,8 @@ export interface RestoreReport {
    * damaged in the log before they reached a stream segment. Absent if there are none.
    */
   readonly lostMessages?: number
+  /** The objects that the new cluster must copy. Absent if the backup is self-contained. */
+  readonly refersTo?: BucketReference
 }
 
 /** The initial state of the new cluster, which all its members derive from the backup. */
@@ -93,7 +95,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
   const dataDir = resolve(options.dataDir)
-  const { clusterId, info, machine, missingEntries, missingPages, lostMessages } = await fillDirectory(
+  const { clusterId, info, machine, missingEntries, missingPages, lostMessages, refersTo } = await fillDirectory(
     { ...options, dataDir },
     async (scratch) => {
       const backup = await openBackup(file, scratch)
@@ -119,6 +121,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     ...(missingEntries > 0 && { missingEntries }),
     ...(missingPages > 0 && { missingPages }),
     ...(lostMessages > 0 && { lostMessages }),
+    ...(refersTo && { refersTo }),
   }
 }
 

@@ -14,7 +14,7 @@ import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import type { LostEntries } from '../checkpointing/lost-entries.ts'
 import type { CheckpointStore, EntryStore, References } from '../checkpointing/ports.ts'
-import type { Machine } from '../machine/index.ts'
+import { isOffloaded, type Machine } from '../machine/index.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { rangesOf } from '../streams/page.ts'
 import type { PageStore } from '../streams/page-store.ts'
@@ -43,7 +43,7 @@ export interface BackupSourceOptions {
     reach(index: LogIndex): Promise<void>
   }
   readonly appliedIndex: () => LogIndex
-  readonly machine: Pick<Machine, 'definitions'>
+  readonly machine: Pick<Machine, 'definitions' | 'bucket'>
 }
 
 interface Pin {
@@ -86,9 +86,13 @@ export class BackupSource {
   }
 
   /** Returns the next part of the file, or the first part if there is no cursor. Rejects with MeshError. */
-  async part(user: User, place: BackupCursor = { index: this.#options.appliedIndex() }): Promise<BackupPart> {
+  async part(
+    user: User,
+    place: BackupCursor = { index: this.#options.appliedIndex() },
+    refers = false,
+  ): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
-    if (place.record === undefined) return this.#begin(place.index)
+    if (place.record === undefined) return this.#begin(place.index, refers)
     const pin = this.#pins.get(place.index)
     if (pin === undefined) {
       throw new MeshError('Precondition', 'this node does not have the backup that was begun: begin it once more')
@@ -96,7 +100,7 @@ export class BackupSource {
     pin.lastUseMs = this.#options.clock.now()
     const { chunk, segment, page = 0, entry } = place
     if (chunk !== undefined) return this.#chunks(pin, { ...place, record: place.record, chunk })
-    if (segment !== undefined) return this.#pages(pin, { ...place, record: place.record, segment, page })
+    if (segment !== undefined) return this.#pages(pin, { ...place, record: place.record, segment, page }, refers)
     return this.#entries(pin, { ...place, record: place.record, entry: entry ?? 0 })
   }
 
@@ -104,7 +108,7 @@ export class BackupSource {
    * Returns the first part of a backup, after making a checkpoint that covers `index`. If that takes longer than
    * `ANSWER_MS`, the part is empty and the client asks again.
    */
-  async #begin(index: LogIndex): Promise<BackupPart> {
+  async #begin(index: LogIndex, mayRefer: boolean): Promise<BackupPart> {
     const { checkpointer, clock, release, wallNow } = this.#options
     const isMade = await Promise.race([
       checkpointer.reach(index).then(() => true),
@@ -112,6 +116,7 @@ export class BackupSource {
     ])
     const pin = isMade ? this.#pin(wallNow()) : undefined
     if (pin === undefined) return { bytes: new Uint8Array(0), next: { index } }
+    const refers = mayRefer && this.#hasObjects(pin)
     const missing = await this.#options.entries.missing(pin.references, pin.info.mark.index)
     // A log entry with stream messages that no member has does not block the backup: it is left out, like a lost page.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
@@ -120,13 +125,22 @@ export class BackupSource {
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     const { mark, chunks } = pin.info
-    const body = encodeInfo(mark, { chunks, madeAtMs: pin.madeAtMs, release })
+    const body = encodeInfo(mark, { chunks, madeAtMs: pin.madeAtMs, release, ...(refers && { refers }) })
     const bytes = Buffer.concat([
-      encodeHead(Boolean(pin.references.segments?.length)),
+      encodeHead(Boolean(pin.references.segments?.length), refers),
       encodeRecordHead(0, RecordType.facts, [body]),
       body,
     ])
     return { bytes, next: { index: mark.index, record: 1, chunk: 0 } }
+  }
+
+  /** Whether the checkpoint names objects. Throws if another cluster may delete one before the backup expires. */
+  #hasObjects({ references: { segments = [] } }: Pin): boolean {
+    const offloaded = segments.filter(isOffloaded)
+    const borrowed = offloaded.filter(({ object }) => this.#options.machine.bucket.current!.isBorrowed(object)).length
+    if (borrowed === 0) return offloaded.length > 0
+    const what = `${borrowed} objects are still to be copied from the folder of the cluster that was backed up`
+    throw new MeshError('Precondition', `${what}: try again later, or make a backup without --refer`)
   }
 
   #pin(madeAtMs: number): Pin | undefined {
@@ -180,6 +194,7 @@ export class BackupSource {
   async #pages(
     { references: { segments = [] } }: Pin,
     place: BackupCursor & { record: number; segment: number; page: number },
+    refers: boolean,
   ): Promise<BackupPart> {
     const part = new Part(place.record)
     let { segment: number, page } = place
@@ -187,11 +202,13 @@ export class BackupSource {
     while (number < segments.length && part.hasCapacity && this.#options.clock.now() < endMs) {
       const segment = segments[number]!
       const count = Math.min(RECORD_PAGES_MAX, segment.pages - page)
-      if (count <= 0) {
+      if (count <= 0 || (refers && segment.object !== undefined)) {
         ;[number, page] = [number + 1, 0]
         continue
       }
-      const { bytes, isIntact, isFinal } = await this.#options.pages.read(segment, page, count)
+      const { bytes, isIntact, isFinal, problem } = await this.#options.pages.read(segment, page, count)
+      if (problem !== undefined)
+        throw new MeshError('Overloaded', `the segment ${segment.name} cannot be read from the bucket: ${problem}`)
       if (!isFinal) {
         const what = `this node lacks pages of the segment ${segment.name}, and fetches them from other nodes`
         throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)

@@ -9,7 +9,7 @@ import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark 
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { isSegmentName, Machine, type Rewrite, type Seal, type StreamSegment } from '../machine/index.ts'
+import { isOffloaded, isSegmentName, Machine, type Rewrite, type Seal, type StreamSegment } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
 import { Part } from './part.ts'
@@ -22,6 +22,10 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly storage: Pick<NodeStorage, 'checkpoints' | 'streams' | 'wal'>
   readonly clock: Clock
   readonly release: string
+  /** Leaves out the pages of offloaded segments. */
+  readonly refer?: boolean
+  /** Allows a self-contained backup that lacks the evicted segments. */
+  readonly acceptLoss?: boolean
 }
 
 /** Yields the bytes of the backup. Entries and pages that the storage has lost are left out. */
@@ -32,6 +36,9 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     const why = "the node has never joined a cluster, or has lost its data (see 'meshmq repair')"
     throw new MeshError('Precondition', `${dataDir} has nothing to back up: ${why}`)
   }
+  const segments = machine.streams.segments()
+  const refers = options.refer === true && segments.some(isOffloaded)
+  if (!refers && !options.acceptLoss) await refuseEvicted(options, segments)
   const checkpoint = machine.checkpoint()
   const chunks = [...checkpoint.chunks()]
   let part = new Part(0)
@@ -44,8 +51,10 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     part.add(type, body)
     return flush()
   }
-  yield encodeHead(machine.streams.totals.segments > 0)
-  yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
+  yield encodeHead(machine.streams.totals.segments > 0, refers)
+  yield* add(RecordType.facts, [
+    encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release, ...(refers && { refers }) }),
+  ])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
   const log = storage.wal.group(group)
   const entries = {
@@ -54,7 +63,7 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
   }
   const pages = new ReplayedPages({ clock: options.clock, entries, files: storage.streams }, writes)
-  for await (const range of pages.of(machine.streams.segments())) {
+  for await (const range of pages.of(segments.filter((each) => !(refers && isOffloaded(each))))) {
     part.addPages(range)
     yield* flush()
   }
@@ -68,6 +77,19 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   }
   part.add(RecordType.end, [])
   yield part.bytes
+}
+
+async function refuseEvicted(
+  { dataDir, storage }: StoppedNodeOptions,
+  segments: readonly StreamSegment[],
+): Promise<void> {
+  const names = new Set(await storage.streams.names())
+  const evicted = segments.filter((each) => isOffloaded(each) && !names.has(each.name)).length
+  if (evicted > 0)
+    throw new MeshError(
+      'Precondition',
+      `${evicted} segments are in the bucket and not in ${dataDir}: back up with --refer`,
+    )
 }
 
 /** Returns the names of the segment files that neither the node's checkpoint nor its log needs. */

@@ -1,7 +1,7 @@
 /** Verifies backups, and makes one from the data directory of a stopped node, on the real disk. */
 import { InvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { readContents, streamCountsOf } from '../backup/contents.ts'
+import { type BucketReference, readContents, streamCountsOf } from '../backup/contents.ts'
 import { backupOfStorage } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { packageVersion } from '../base/version.ts'
@@ -33,6 +33,8 @@ export interface BackupVerification {
   readonly streams?: number
   /** The number of messages in the backup's streams, including delayed ones. Absent if `streams` is absent. */
   readonly streamMessages?: number
+  /** The objects that the backup needs. Absent if it is self-contained. */
+  readonly refersTo?: BucketReference
 }
 
 /**
@@ -46,15 +48,20 @@ export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the
     missingEntries: state?.missingEntries ?? 0,
     ...(state?.missingPages ? { missingPages: state.missingPages } : {}),
     ...(state?.lostMessages ? { lostMessages: state.lostMessages } : {}),
+    ...(state?.refersTo && { refersTo: state.refersTo }),
     ...(state && streamCountsOf(state.machine)),
   }
 }
 
 /**
  * Yields the bytes of a backup of all data of a stopped node. The other nodes may have confirmed newer messages. The
- * directory is not changed. A directory with a damaged log is rejected, unless `acceptLoss` is set.
+ * directory is not changed. A directory with a damaged log is rejected, unless `acceptLoss` is set. With `refer`,
+ * the backup refers to the bucket for offloaded segments. A node that has evicted some needs that.
  */
-export async function* backupNode(dataDir: string, { acceptLoss = false } = {}): AsyncGenerator<Uint8Array, void> {
+export async function* backupNode(
+  dataDir: string,
+  { acceptLoss = false, refer = false } = {},
+): AsyncGenerator<Uint8Array, void> {
   await checkDataDirectory(nodeFiles, dataDir)
   const copy = await makePrivateCopy(dataDir, openStore)
   try {
@@ -69,6 +76,8 @@ export async function* backupNode(dataDir: string, { acceptLoss = false } = {}):
       yield* backupOfStorage({
         storage,
         dataDir,
+        acceptLoss,
+        refer,
         clock: systemClock,
         group: GROUP,
         release: packageVersion(),
