@@ -131,8 +131,16 @@ export type OpenSocket = OpenClientSocket
 export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
 export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
 export type { LinkProblem, LinkStats } from '../wire/model/links/link.ts'
+export type {
+  BucketCheck,
+  BucketFault,
+  BucketMember,
+  BucketStatus,
+  BucketUsage,
+} from '../wire/model/management/bucket.ts'
 export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
+export type { BackupOptions, CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
 export type { AppendAck } from './publish/pending-items.ts'

@@ -207,6 +207,36 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Messages were removed from their stream before the group {{ $labels.queue }}{{ $labels.consumer_group }} took them.'
+      - alert: MeshmqBucketFails
+        expr: meshmq_bucket_up == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use the bucket.'
+      - alert: MeshmqBucketObjectsDamaged
+        expr: meshmq_bucket_damaged_objects > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has found missing or damaged objects in the bucket.'
+      - alert: MeshmqBucketUploadsLag
+        expr: meshmq_bucket_waiting_bytes > 5e9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'More than 5 GB of segments on {{ $labels.instance }} wait for their upload.'
+      - alert: MeshmqBucketObjectsBorrowed
+        expr: meshmq_bucket_borrowed_objects > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} still depends on the objects of the cluster that was backed up.'
+      - alert: MeshmqBucketNearLimit
+        expr: meshmq_bucket_objects / meshmq_bucket_objects_limit > 0.8
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} counts more than 80 % of the most objects in the bucket.'
       - alert: MeshmqLinkStopped
         expr: max by (job, link) (meshmq_link_running) == 0
         for: 2m

@@ -6,6 +6,7 @@ import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../.
 import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
+import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
@@ -18,6 +19,7 @@ import {
 import type { StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { deeplyDefined, defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
@@ -27,6 +29,7 @@ import type { Session } from '../session.ts'
 import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
 import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
+import { type BackupOptions, BucketCalls, type CheckBucketOptions, type SetBucketOptions } from './bucket.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
@@ -61,6 +64,7 @@ const BACKUP_VERSION = 4
 const QUEUE_HISTORY_VERSION = 5
 /** The maximum number of attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
+const BACKUP_RETRY_MS = 1_000
 
 /** Settings that an operator has set for all queues whose names match. */
 export interface QueueOverride {
@@ -284,6 +288,36 @@ export class Admin {
     await setLimit(this.#session, name, value, this.#settings.publishTimeoutMs, signalOf(options))
   }
 
+  /**
+   * Sets the bucket to which streams with `offload` move their closed segments, as `s3://name/prefix`. Rejects with
+   * `Precondition` unless every member can write, read and delete there, or if the cluster has objects elsewhere.
+   * Requires the permission `admin`.
+   */
+  setBucket(url: string, options?: SetBucketOptions): Promise<void> {
+    return new BucketCalls(this.#session, this.#settings).set(url, options)
+  }
+
+  /** Describes the bucket and each member's access. Undefined if there is none. Requires the permission `observe`. */
+  bucketStatus(options?: CallOptions): Promise<BucketStatus | undefined> {
+    return new BucketCalls(this.#session, this.#settings).status(options)
+  }
+
+  /**
+   * Finds missing, damaged and orphaned objects. The cluster then replaces those of which a member still has a copy.
+   * Requires the permission `admin`.
+   */
+  checkBucket(options?: CheckBucketOptions): Promise<BucketCheck> {
+    return new BucketCalls(this.#session, this.#settings).check(options)
+  }
+
+  /**
+   * Gives up the messages that a missing or damaged object has lost, so that readers and groups can pass them. Rejects
+   * with `Precondition` if the object is intact, or a member can replace it. Requires the permission `admin`.
+   */
+  acceptObjectLoss(key: string, options?: CallOptions): Promise<void> {
+    return new BucketCalls(this.#session, this.#settings).acceptLoss(key, options)
+  }
+
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
   async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
     return await new VirtualHosts(this.#session, this.#settings).list(signalOf(options))
@@ -312,12 +346,13 @@ export class Admin {
    * The parts make up one file for `meshmq restore`: `for await (const part of client.admin.backup()) await
    * file.write(part)`. Read them without long pauses, since a node keeps an unfinished backup for a minute.
    */
-  async *backup(options?: CallOptions): AsyncGenerator<Uint8Array, void> {
+  async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
     const signal = signalOf(options)
+    const refer = flag('refer', options?.refer, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
     let place: BackupCursor | undefined
     do {
-      const query = { consistent: place === undefined, ...(place && { place }) }
+      const query = { consistent: place === undefined, ...(place && { place }), ...(refer && { refer }) }
       const part = await this.#backupPart(query, signal)
       if (part.bytes.length > 0) yield part.bytes
       place = part.next
@@ -397,7 +432,10 @@ export class Admin {
       try {
         return (await this.#session.requests.query('backup', query, { signal })) as BackupPart
       } catch (error) {
-        if (!(error instanceof MeshError) || error.code !== 'Timeout' || tries === BACKUP_TRIES_MAX) throw error
+        if (!(error instanceof MeshError) || tries === BACKUP_TRIES_MAX) throw error
+        // The node reports Overloaded while the bucket is slow or fails.
+        if (error.code === 'Overloaded') await sleep(this.#session.clock, BACKUP_RETRY_MS, signal)
+        else if (error.code !== 'Timeout') throw error
       }
     }
   }

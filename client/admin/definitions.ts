@@ -87,6 +87,8 @@ export interface Definitions {
     readonly partitions?: number
     /** The size up to which a segment file grows. */
     readonly segmentBytes?: number
+    /** Whether closed segments move to the bucket. The cluster must have a bucket before the import. */
+    readonly offload?: boolean
     /** Whether the stream has the option `keys`. `maxKeys` implies it. */
     readonly keys?: boolean
     /** The maximum number of keys in the stream or store. Present only if it reserves them. */
@@ -190,6 +192,7 @@ const STREAM_FIELDS = [
   'retention',
   'partitions',
   'segmentBytes',
+  'offload',
   'keys',
   'maxKeys',
   'maxBytes',

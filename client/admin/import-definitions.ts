@@ -9,6 +9,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
+import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
 import { METADATA_VERSION } from '../../wire/model/management/metadata.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
 import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
@@ -155,6 +156,8 @@ async function untilSupported(
     await session.machineVersion.until(POLICIES_VERSION, 'policies', settings.publishTimeoutMs, signal)
   if (virtualHostMetadata.length > 0)
     await session.machineVersion.until(METADATA_VERSION, 'metadata of virtual hosts', settings.publishTimeoutMs, signal)
+  if (streams.some(({ offload }) => offload))
+    await session.machineVersion.until(BUCKET_VERSION, "'offload'", settings.publishTimeoutMs, signal)
   if (limits !== undefined) {
     await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits', settings.publishTimeoutMs, signal)
   }

@@ -29,6 +29,11 @@ export interface StreamOptions {
    */
   readonly segmentBytes?: number | undefined
   /**
+   * With `true`, closed segments move to the cluster's bucket (`admin.setBucket`). It cannot be turned off, and excludes
+   * `keys`, the retention `'latest'` and compaction. Default: the stream's present value, or `false`.
+   */
+  readonly offload?: boolean | undefined
+  /**
    * With `true` the stream keeps the last offset of each key, for `expectedOffset` and for reads by key. The stream
    * must have one partition, and must not have stored messages while this setting was off. The retention `'latest'`
    * implies `true`. Default: the stream's present value, or `false`.
@@ -49,7 +54,16 @@ export interface StreamOptions {
 type Declaration = Extract<ControlCommand, { type: 'declareStream' }>
 
 export function declarationOf(stream: string, settings: StreamOptions): Declaration {
-  rejectUnknown('declare', settings, ['retention', 'bind', 'partitions', 'segmentBytes', 'keys', 'maxKeys', 'maxBytes'])
+  rejectUnknown('declare', settings, [
+    'retention',
+    'bind',
+    'partitions',
+    'segmentBytes',
+    'offload',
+    'keys',
+    'maxKeys',
+    'maxBytes',
+  ])
   const isLatest = settings?.retention === 'latest'
   const retention = isLatest ? {} : limitsOf(settings?.retention)
   const bind = [settings.bind ?? []].flat()
@@ -60,6 +74,7 @@ export function declarationOf(stream: string, settings: StreamOptions): Declarat
     partitions: integer('partitions', settings.partitions, 1, limits.partitionsMax),
     segmentBytes: given('segmentBytes', limits.segmentBytesMin, limits.segmentBytesMax),
     keys: flag('keys', settings.keys, false) || undefined,
+    offload: flag('offload', settings.offload, false) || undefined,
     latest: isLatest || undefined,
     maxKeys: given('maxKeys', 1, clusterLimits.storeKeys.highest),
     maxBytes: given('maxBytes', 1, clusterLimits.storeBytes.highest),

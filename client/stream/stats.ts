@@ -41,6 +41,8 @@ export interface StreamStats {
   readonly maxBytes?: number
   /** Only for a compacted topic of Kafka: each partition keeps the last message of each key, within the retention. */
   readonly isCompacted?: true
+  /** Only for a stream with `offload`: the size of its segments that are in the bucket, before compression. */
+  readonly offloadedBytes?: number
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /**
@@ -71,6 +73,7 @@ export function streamStatsOf(info: StreamInfo): StreamStats {
     ...(maxKeys !== undefined && { keys, maxKeys }),
     ...(maxBytes !== undefined && { maxBytes }),
     ...(info.isCompacted && { isCompacted: true }),
+    ...(info.offloadedBytes !== undefined && { offloadedBytes: info.offloadedBytes }),
     delayed,
     oldest: oldestMs === undefined ? undefined : new Date(oldestMs),
     partitions,

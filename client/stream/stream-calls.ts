@@ -1,6 +1,8 @@
 /** Sends the commands and queries about one stream, as soon as the cluster supports streams. */
+
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { Query } from '../../wire/frames/session.ts'
+import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
 import { checkStreamName } from '../../wire/model/name-checks.ts'
 import { STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
 import type { Settings } from '../base/options.ts'
@@ -41,8 +43,11 @@ export class StreamCalls {
   async command(command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     const { machineVersion, publisher } = this.#session
     this.#checkName(this.name)
-    const isSupported = machineVersion.isInForce(STREAMS_VERSION)
-    const leftMs = isSupported ? this.#settings.publishTimeoutMs : await this.#untilSupported(signal)
+    const { publishTimeoutMs } = this.#settings
+    const [version, what] = 'offload' in command ? [BUCKET_VERSION, "'offload'"] : [STREAMS_VERSION, 'streams']
+    const leftMs = machineVersion.isInForce(version)
+      ? publishTimeoutMs
+      : await machineVersion.until(version, what, publishTimeoutMs, signal)
     return await publisher.command(command, leftMs, undefined, signal)
   }
 

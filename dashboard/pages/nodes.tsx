@@ -1,13 +1,16 @@
-/** The members of the cluster and the state of this node. */
+/** The members of the cluster, the state of this node, and the members' access to the bucket. */
+
 import type { PageProps } from '../page.ts'
 import { NodeDetails } from '../parts/node-details.tsx'
 import { Nothing } from '../parts/notice.tsx'
+import { Bucket } from '../streams/bucket.tsx'
 
 export function Nodes({ status }: PageProps) {
   return (
     <>
       <h1>Nodes</h1>
       {status === undefined ? <Nothing>You lack the permission ‘observe’.</Nothing> : <NodeDetails status={status} />}
+      {status !== undefined && <Bucket />}
     </>
   )
 }

@@ -95,6 +95,7 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Size limit set by">{policyText(stream.policies, 'bytes')}</Detail>
         <Detail label="Keys">{maxKeys && `${count(stream.keys!)} of ${count(maxKeys)}`}</Detail>
         <Detail label="Size limit">{maxBytes && bytes(maxBytes)}</Detail>
+        <Detail label="In the bucket">{stream.offloadedBytes !== undefined && bytes(stream.offloadedBytes)}</Detail>
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
         <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>
       </dl>

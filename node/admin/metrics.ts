@@ -12,6 +12,7 @@ import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
+import { addBucket } from './bucket-metrics.ts'
 import { addLinks } from './link-metrics.ts'
 import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
@@ -128,6 +129,7 @@ export class NodeMetrics {
       if (state.links !== undefined) await addLinks(scrape, state.links)
     }
     addTraffic(scrape, traffic)
+    if (snapshot.bucket !== undefined) addBucket(scrape, snapshot.bucket)
     if (snapshot.broadcasts !== undefined) addBroadcasts(scrape, snapshot.broadcasts)
     addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
     addGauge(scrape, 'meshmq_connections', 'Client connections on this node', connections)

@@ -6,6 +6,7 @@
 
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
+import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
 
@@ -343,6 +344,8 @@ export interface MetricsSnapshot {
   readonly state: StateMetrics | undefined
   readonly traffic: TrafficMetrics
   readonly broadcasts?: BroadcastMetrics
+  /** Undefined if the cluster has no bucket. */
+  readonly bucket?: BucketMetrics | undefined
   /** Client connections on this node. */
   readonly connections: number
   /** The enabled protocol adapters, by name. */

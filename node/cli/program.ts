@@ -11,6 +11,7 @@
 import { Command, CommanderError } from 'commander'
 import { packageVersion } from '../base/version.ts'
 import { addBackupCommands } from './cluster/backup.ts'
+import { addBucketCommands } from './cluster/bucket.ts'
 import { addCheckCommands, UNKNOWN } from './cluster/check.ts'
 import { addClusterCommands } from './cluster/cluster.ts'
 import { addConnectionsCommand } from './cluster/connections.ts'
@@ -92,6 +93,7 @@ function createProgram(): Command {
   addClusterCommands(program)
   addConnectionsCommand(program)
   addLimitCommands(program)
+  addBucketCommands(program)
   addBackupCommands(program)
   addUserCommands(program)
   addTopCommand(program)

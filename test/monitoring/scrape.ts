@@ -4,6 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'
 import { runLink } from '../../client/index.ts'
+import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
+import { testFolder } from '../bucket/real-nodes.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -15,10 +17,12 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
   readdirSync(folder).map((file) => [file, readFileSync(path.join(folder, file), 'utf8')]),
 )
 
-/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream, a link and a quota. */
+/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream, a bucket, a link and a quota. */
 export async function scrapeNode(): Promise<string> {
-  const mesh = closeAfterTest(await TestMesh.start({}, 2))
+  const store = closeAfterTest(await MemoryObjectStore.start())
+  const mesh = closeAfterTest(await TestMesh.start({ bucket: store.nodeOption(testFolder()) }, 2))
   const client = await mesh.clientOf()
+  await client.admin.setBucket('s3://meshmq')
   const jobs = client.queue('jobs')
   await jobs.declare()
   await jobs.send('dies')

@@ -12,6 +12,7 @@ import { type BackupOutput, openBackupOutput } from './backup-output.ts'
 interface BackupOptions extends SessionOptions {
   readonly data?: string
   readonly acceptLoss?: boolean
+  readonly refer?: boolean
   readonly force?: boolean
   readonly json?: boolean
 }
@@ -35,6 +36,7 @@ export function addBackupCommands(program: Command): void {
         'context',
       ]),
     )
+    .option('--refer', "leave offloaded segments in the bucket; the backup is valid for the bucket's --delete-after")
     .option('--accept-loss', 'back up the remaining messages if some are damaged on disk')
     .option('--json', 'print a JSON object: file, bytes, and streams and streamMessages if there are streams')
     .addHelpText(
@@ -73,7 +75,7 @@ Run it for each member, with the same file and the same --cluster. Then start al
 }
 
 async function makeBackup(given: string, options: BackupOptions): Promise<void> {
-  const { acceptLoss = false, data, force = false, json, ...session } = options
+  const { acceptLoss = false, data, force = false, json, refer = false, ...session } = options
   const file = expandHome(given)
   const out = await openBackupOutput(file, force)
   let bytes: number
@@ -87,8 +89,8 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
         checkVerification(verification, options)
       })
     bytes = await (data === undefined
-      ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ signal: stop }), stop))
-      : save(backupNode(expandHome(data), { acceptLoss }), stopSignal()))
+      ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ refer, signal: stop }), stop))
+      : save(backupNode(expandHome(data), { acceptLoss, refer }), stopSignal()))
     await out.commit()
   } catch (error) {
     await out.abandon()
@@ -99,11 +101,17 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
       `the backup is a copy of ${data}: the newest confirmed messages may be missing, if only other nodes had them`,
     )
   }
-  const { streams, streamMessages } = verification!
-  const report = { file, bytes, streams, streamMessages }
+  const { streams, streamMessages, refersTo } = verification!
+  const report = { file, bytes, streams, streamMessages, refersTo }
   const inStreams = streams === undefined ? '' : `, including ${streamMessages} messages in ${streams} streams`
   if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
   else if (json) process.stderr.write(`${JSON.stringify(report)}\n`)
+  if (refersTo !== undefined && !json) await (out.isStdout ? printNote : printLine)(describeReference(refersTo))
+}
+
+function describeReference({ objects, url, validUntil }: NonNullable<BackupVerification['refersTo']>): string {
+  const validity = `${validUntil.getTime() > Date.now() ? 'is' : 'was'} valid until ${validUntil.toISOString()}`
+  return `the backup refers to ${objects} objects in ${url}, and ${validity}`
 }
 
 /**
@@ -191,6 +199,8 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   const { madeAt, queues, messages, streams, streamMessages, missingEntries } = report
   for (const loss of lossesOfStreams(report)) printNote(loss)
   if (missingEntries !== undefined) printNote(describeMissing(missingEntries))
+  if (report.refersTo !== undefined)
+    printNote(`${describeReference(report.refersTo)}: run 'meshmq bucket check' when the cluster has started`)
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
   await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)

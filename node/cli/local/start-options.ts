@@ -32,6 +32,10 @@ export interface StartCommandOptions {
   readonly tlsKey?: string
   readonly tlsCa?: string
   readonly tlsPlain?: string
+  readonly bucketEndpoint?: string
+  readonly bucketRegion?: string
+  readonly bucketCredentialsFile?: string
+  readonly bucketLocalBytes?: number
   readonly logLevel?: string
   readonly json?: boolean
   /** The `host:port` values of the adapters' flags, by flag name, such as `amqp` for `--amqp`. */
@@ -55,7 +59,22 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
   }
   const file = options.config === undefined ? {} : readConfigFile(options.config)
   const named = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
-  const merged: Record<string, unknown> = { ...file, ...named, ...tlsOf(options, file.tls) }
+  const merged: Record<string, unknown> = {
+    ...file,
+    ...named,
+    ...withFlags('tls', file.tls, {
+      cert: options.tlsCert,
+      key: options.tlsKey,
+      ca: options.tlsCa,
+      plain: options.tlsPlain,
+    }),
+    ...withFlags('bucket', file.bucket, {
+      endpoint: options.bucketEndpoint,
+      region: options.bucketRegion,
+      credentialsFile: options.bucketCredentialsFile,
+      localBytes: options.bucketLocalBytes,
+    }),
+  }
   for (const [name, { addressFlags = {} }] of Object.entries(adapters)) {
     const flags = Object.keys(addressFlags).map((field) => [
       field,
@@ -89,15 +108,20 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Merges the TLS flags into the option `tls` of the config file. Each flag overrides only its own field. */
-function tlsOf({ tlsCert, tlsKey, tlsCa, tlsPlain }: StartCommandOptions, fromFile: unknown): { tls?: unknown } {
-  const flags = Object.entries({ cert: tlsCert, key: tlsKey, ca: tlsCa, plain: tlsPlain })
-  const given = flags.filter(([, value]) => value !== undefined)
-  // A `tls` value in the config file that is not an object is left unchanged, for node/config/config.ts to reject.
+/** Merges flags into an option of the config file that has fields. Each flag overrides only its own field. */
+function withFlags(
+  option: string,
+  fromFile: unknown,
+  flags: Readonly<Record<string, unknown>>,
+): Record<string, unknown> {
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined)
+  // A value in the config file that is not an object is left unchanged, for node/config/config.ts to reject.
   if (given.length === 0 && !isObject(fromFile)) return {}
   const all = [...Object.entries(isObject(fromFile) ? fromFile : {}), ...given]
   return {
-    tls: Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'string' ? expandHome(value) : value])),
+    [option]: Object.fromEntries(
+      all.map(([name, value]) => [name, typeof value === 'string' ? expandHome(value) : value]),
+    ),
   }
 }
 

@@ -1,10 +1,12 @@
 /** `meshmq start`: runs one node in this process, from reading its options (start-options.ts) to its graceful stop. */
+
 import type { Command } from 'commander'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import type { Logger } from '../../logging/logger.ts'
 import { outliveOutput } from '../io/output.ts'
 import { collectList, collectMembers, collectTokens, logLevelOption } from '../io/parse.ts'
+import { parseSize } from '../io/size.ts'
 import { stopRequest } from '../process/signals.ts'
 import type { StartCommandOptions } from './start-options.ts'
 
@@ -48,6 +50,12 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
     .option('--tls-key <file>', 'private key of that certificate')
     .option('--tls-ca <file>', 'CAs that must have signed the certificates of all members')
     .option('--tls-plain <choice>', 'connections without TLS: refuse (default) or allow')
+    .option('--bucket-endpoint <url>', 'S3-compatible store for offloaded segments (default: Amazon S3)')
+    .option('--bucket-region <region>', 'region of the bucket (AWS_REGION)')
+    .option('--bucket-credentials-file <file>', 'file like ~/.aws/credentials (default: the AWS_… variables)')
+    .option('--bucket-local-bytes <size>', 'limit for local copies of offloaded segments (default: 10GiB)', (text) =>
+      text === '0' ? 0 : parseSize(text),
+    )
     .addOption(logLevelOption('default: info'))
     .option('--json', 'log as JSON lines')
     .addHelpText(

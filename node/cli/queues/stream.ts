@@ -22,6 +22,7 @@ interface DeclareOptions extends SessionOptions, RetentionOptions {
   readonly bind?: readonly string[]
   readonly partitions?: number
   readonly segmentBytes?: number
+  readonly offload?: boolean
   readonly keys?: boolean
   readonly latest?: boolean
   readonly maxKeys?: number
@@ -48,6 +49,7 @@ export function addStreamCommands(program: Command): void {
     .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collect)
     .option('--partitions <n>', 'number of partitions (default: 1)', parseInteger(1, limits.partitionsMax))
     .option('--segment-bytes <size>', 'size of a segment file, from 16KiB to 128MiB (default: 128MiB)', parseSize)
+    .option('--offload', "move closed segments to the cluster's bucket; cannot be turned off")
     .option('--keys', 'keep the last offset of each key, for reads by key and expected offsets')
     .addOption(
       new Option('--latest', 'keep the last message of each key, up to --max-bytes').conflicts([
@@ -131,6 +133,7 @@ async function showStream(name: string, options: Flags): Promise<void> {
     bindings: stats.bindings.join(' '),
     messages: stats.isUpperBound ? `at most ${messages}` : messages,
     bytes,
+    ...(stats.offloadedBytes !== undefined && { 'offloaded bytes': stats.offloadedBytes }),
     ...(stats.maxKeys !== undefined && { keys: `${stats.keys} of ${stats.maxKeys}` }),
     delayed,
     oldest: stats.oldest?.toISOString() ?? '',
@@ -148,12 +151,12 @@ async function showStream(name: string, options: Flags): Promise<void> {
 }
 
 async function declareStream(name: string, options: DeclareOptions): Promise<void> {
-  const { bind, partitions, segmentBytes, keys, maxKeys, latest } = options
+  const { bind, partitions, segmentBytes, offload, keys, maxKeys, latest } = options
   const retention = latest ? 'latest' : retentionOf(options)
   const maxBytes = latest ? options.maxBytes : undefined
   await withClient(options, async (client) => {
     const stream = client.stream(name)
-    await stream.declare({ retention, bind, partitions, segmentBytes, keys, maxKeys, maxBytes })
+    await stream.declare({ retention, bind, partitions, segmentBytes, offload, keys, maxKeys, maxBytes })
     const stats = await stream.stats({ consistent: true })
     if (keepsLess(retention, stats.retention)) {
       printNote(`the retention is ${formatRetention(stats.retention)}: only 'meshmq stream retention' lowers a limit`)

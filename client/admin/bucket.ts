@@ -1,0 +1,107 @@
+/** Sets, describes and checks the bucket to which streams offload their segments. */
+import { nanoid } from 'nanoid'
+import { MeshError } from '../../wire/errors.ts'
+import {
+  BUCKET_VERSION,
+  type BucketCheck,
+  type BucketStatus,
+  type BucketTask,
+  bucketProblem,
+  type TaskProgress,
+} from '../../wire/model/management/bucket.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
+import { type CallOptions, signalOf } from '../base/abort.ts'
+import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Session } from '../session.ts'
+
+/** The longest key that S3 allows. */
+const KEY_CHARS_MAX = 1_024
+
+/** The options of `admin.setBucket`. */
+export interface SetBucketOptions extends CallOptions {
+  /**
+   * How long an object stays after its segment was removed, and so how long a referring backup is valid. A shorter delay
+   * takes effect when the former one has passed. Default: the present value, or three days.
+   */
+  readonly deleteAfterMs?: number | undefined
+}
+
+/** The options of `admin.checkBucket`. */
+export interface CheckBucketOptions extends CallOptions {
+  /** Deletes the objects in the cluster's folder that it does not know, if they are old enough. Default: false. */
+  readonly deleteOrphans?: boolean | undefined
+  /** Downloads each object in full, and not only its table and its last block. Default: false. */
+  readonly full?: boolean | undefined
+}
+
+/** The options of `admin.backup`. */
+export interface BackupOptions extends CallOptions {
+  /** Leaves offloaded segments in the bucket. The backup is then valid for the bucket's `deleteAfterMs`. Default: false. */
+  readonly refer?: boolean | undefined
+}
+
+export class BucketCalls {
+  readonly #session: Session
+  readonly #timeoutMs: number
+
+  constructor(session: Session, { publishTimeoutMs }: Settings) {
+    this.#session = session
+    this.#timeoutMs = publishTimeoutMs
+  }
+
+  async set(url: string, options: SetBucketOptions = {}): Promise<void> {
+    rejectUnknown('setBucket', options, ['deleteAfterMs', 'signal'])
+    const [{ deleteAfterMs }, signal] = [options, signalOf(options)]
+    rejectProblem(bucketProblem(url, deleteAfterMs))
+    await this.#run({ kind: 'testAccess', url }, signal)
+    await this.#session.publisher.command(
+      { type: 'setBucket', url, ...defined({ deleteAfterMs }) },
+      this.#timeoutMs,
+      undefined,
+      signal,
+    )
+  }
+
+  async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
+    const signal = signalOf(options)
+    await this.#untilSupported(signal)
+    return (
+      ((await this.#session.requests.query('bucket', { consistent: true }, { signal })) as BucketStatus | null) ??
+      undefined
+    )
+  }
+
+  async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
+    rejectUnknown('checkBucket', options, ['deleteOrphans', 'full', 'signal'])
+    const [deleteOrphans, full] = [
+      flag('deleteOrphans', options.deleteOrphans, false),
+      flag('full', options.full, false),
+    ]
+    return (await this.#run({ kind: 'check', deleteOrphans, full }, signalOf(options))) as BucketCheck
+  }
+
+  async acceptLoss(key: string, options: CallOptions | undefined): Promise<void> {
+    if (typeof key !== 'string' || key.length > KEY_CHARS_MAX)
+      throw new MeshError('Validation', `the key of an object must be a string of up to ${KEY_CHARS_MAX} characters`)
+    const signal = signalOf(options)
+    await this.#run({ kind: 'confirmLoss', key }, signal)
+    await this.#session.publisher.command({ type: 'acceptObjectLoss', key }, this.#timeoutMs, undefined, signal)
+  }
+
+  async #run(task: BucketTask, signal: AbortSignal | undefined): Promise<unknown> {
+    await this.#untilSupported(signal)
+    const name = nanoid()
+    for (let consistent = true; ; consistent = false) {
+      const { isDone, result } = (await this.#session.requests.query(
+        'bucketTask',
+        { name, task, consistent },
+        { signal },
+      )) as TaskProgress
+      if (isDone) return result
+    }
+  }
+
+  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
+    return this.#session.machineVersion.until(BUCKET_VERSION, 'a bucket', this.#timeoutMs, signal)
+  }
+}
