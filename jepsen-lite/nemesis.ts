@@ -27,6 +27,8 @@ export interface Nemesis {
 export interface LaunchNeeds {
   /** Load the file shim (files/shim). */
   readonly shim?: boolean
+  /** Give the nodes an object store. A nemesis that needs one runs only with a workload that uses it. */
+  readonly objectStore?: boolean
   /** Let libfaketime control the node's clock. */
   readonly fakeClock?: boolean
   /** Put the data directory on its own small file system of this many bytes. This needs root. */
@@ -101,6 +103,8 @@ export interface FaultTarget {
   /** Resolves with true when the node is ready (by its /readyz), or with false after `withinMs`. */
   ready(node: string, withinMs: number): Promise<boolean>
   readonly links: Links
+  /** Undefined unless the workload uses a bucket. */
+  readonly objectStore?: FaultyStore | undefined
   /** Runs `meshmq ARGS` against a running node, with the same CLI that users have. */
   cli(args: readonly string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }>
   dataDir(node: string): string
@@ -128,6 +132,16 @@ export interface FaultTarget {
    * this ended.
    */
   killWorker(random: number): Promise<number>
+}
+
+/** With `truncated uploads`, the store confirms an upload, and keeps only half of it. */
+export const STORE_FAULTS = ['down', 'slow', '403', '404', '503', 'truncated responses', 'truncated uploads'] as const
+export type StoreFault = (typeof STORE_FAULTS)[number]
+
+export interface FaultyStore {
+  fault: StoreFault | undefined
+  /** The number of requests that have arrived during a fault. */
+  readonly faultyRequests: number
 }
 
 /** The ways in which a node may exit without being stopped or killed. */

@@ -65,7 +65,14 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
   const workload = workloads.find(({ name }) => name === given.workload)
   if (workload === undefined) throw new UsageError(`there is no workload '${given.workload}': see --list`)
   const network = await chooseNetwork(given.network ?? defaults.network, networks)
-  const why = (nemesis: Nemesis) => whyNot(nemesis, network)
+  if (workload.usesBucket && network.name !== 'proxies')
+    throw new UsageError(
+      `the workload '${workload.name}' needs the network 'proxies', since its object store is on loopback`,
+    )
+  const why = async (nemesis: Nemesis) =>
+    nemesis.launch?.objectStore && !workload.usesBucket
+      ? "it needs the workload 'offload'"
+      : await whyNot(nemesis, network)
   const chosen =
     given.nemesis === 'mix'
       ? drawMix(await availableOf(nemeses, why), workload, seeded(given.seed, 'mix'))

@@ -30,6 +30,8 @@ export interface Workload {
   readonly immuneTo?: readonly string[]
   /** Whether the generator uses `drawShape`, so that the workload runs with `--sizes mixed`. */
   readonly hasMixedSizes?: boolean
+  /** Whether the nodes need an object store. */
+  readonly usesBucket?: boolean
   /** Node settings that the workload needs. The user's settings override them. */
   readonly nodeOptions?: Readonly<Record<string, Json>>
   /** Creates queues and bindings before the first fault. */

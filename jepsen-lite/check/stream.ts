@@ -1,5 +1,5 @@
 /**
- * The checker of workloads/stream.ts, for a stream of one partition that keeps all its messages. The messages that any
+ * The checker of the workload `stream`, for a stream of one partition that keeps all its messages. The messages that any
  * reader has seen form the *log*. Readers, confirmations, conflicts and groups must all agree with it.
  *
  * A reader records `reading` with its first offset and its key if it has one, `messages` with rows, and a follower

@@ -19,6 +19,7 @@ import { NamespaceNetwork } from './namespaces/network.ts'
 import type { Network, NetworkLinks } from './network.ts'
 import type { NetworkKind } from './networks.ts'
 import { type ExitAnomaly, NodeProcess } from './node-process.ts'
+import { MemoryObjectStore } from './object-store.ts'
 import { Observer, type Probe, type Sample } from './observer.ts'
 import { CLIENTS } from './proxy/links.ts'
 import { ProxyNetwork } from './proxy/proxy-network.ts'
@@ -66,6 +67,7 @@ interface Member extends NodePlan {
 export class Cluster implements FaultTarget {
   readonly nodes: readonly string[]
   readonly links: NetworkLinks
+  readonly objectStore: MemoryObjectStore | undefined
   /** The nodes' URLs through the clients' links. */
   readonly clientUrls: readonly string[]
   readonly folder: string
@@ -89,24 +91,28 @@ export class Cluster implements FaultTarget {
   static async start(options: ClusterOptions): Promise<Cluster> {
     requireRealDisk(options.folder)
     const network = await openNetwork(options)
+    const objectStore = options.launch?.objectStore ? await MemoryObjectStore.start() : undefined
     let cluster: Cluster | undefined
     try {
-      cluster = new Cluster(options, network)
+      cluster = new Cluster(options, network, objectStore)
       await cluster.#begin()
       return cluster
     } catch (error) {
       const failed = cluster ?? network
       failed.close()
+      await objectStore?.close()
       throw error
     }
   }
 
-  private constructor(options: ClusterOptions, network: Network) {
+  private constructor(options: ClusterOptions, network: Network, objectStore: MemoryObjectStore | undefined) {
     const { bin, folder, launch: needs = {}, random } = options
     const { layout, links } = network
-    const nodeOptions = { ...network.nodeOptions, ...needs.nodeOptions, ...options.nodeOptions }
+    const bucket = objectStore && { bucket: objectStore.nodeOption(folder) }
+    const nodeOptions = { ...network.nodeOptions, ...bucket, ...needs.nodeOptions, ...options.nodeOptions }
     this.#network = network
     this.links = links
+    this.objectStore = objectStore
     this.#bin = bin
     this.#token = tokenOf(nodeOptions)
     this.folder = folder
@@ -316,6 +322,7 @@ export class Cluster implements FaultTarget {
   /** Kills all nodes at once. */
   close(): void {
     process.off('exit', this.#atExit)
+    void this.objectStore?.close()
     this.#observer.stop()
     for (const { launch, process } of this.#members.values()) {
       process.abandon()

@@ -1,5 +1,7 @@
 /** All nemeses. */
+
 import type { Nemesis } from '../nemesis.ts'
+import { bucket } from './bucket.ts'
 import { clients } from './clients.ts'
 import { clock } from './clock.ts'
 import { bitFlip } from './disk/bit-flip.ts'
@@ -45,4 +47,5 @@ export const nemeses: readonly Nemesis[] = [
   bitFlip,
   wipe,
   clock,
+  bucket,
 ]

@@ -278,7 +278,10 @@ class Run {
   #needs(): ClusterNeeds {
     const { workload, nemeses, settings } = this.#options
     const { nodes, bin, network } = settings
-    const launch = launchOf(nemeses.map((nemesis) => nemesis.launch ?? {}))
+    const launch = {
+      ...launchOf(nemeses.map((nemesis) => nemesis.launch ?? {})),
+      ...(workload.usesBucket && { objectStore: true }),
+    }
     const nodeOptions = { ...launch.nodeOptions, ...workload.nodeOptions, ...settings.nodeOptions }
     const { folder } = this.#hooks
     return { nodes, folder, bin, network, launch, nodeOptions, random: this.#random.fork('cluster') }

@@ -587,6 +587,28 @@ export const plantedBugs: readonly PlantedBug[] = [
     anomalies: ['stale', 'resurrected'],
     quick: false,
   },
+  {
+    name: 'bucket error taken as a loss',
+    rule: 'an offloaded page is lost only after an operator has accepted that',
+    edits: [
+      { file: 'node/streams/page-store.js', find: '(pages.isFinal && isDamage && object.isLost)', replace: 'true' },
+    ],
+    finder: { workload: 'offload', nemesis: 'bucket', seconds: 30, seed: 23 },
+    anomalies: ['gone', 'missed'],
+    quick: false,
+  },
+  {
+    name: 'bucket upload not verified',
+    rule: 'a node reads an object before it relies on it',
+    edits: [
+      { file: 'node/bucket/upload.js', find: 'await verifyObject(options,', replace: 'void (options,' },
+      { file: 'node/bucket/evictor.js', find: 'await verifier.verify(segment,', replace: 'void (segment,' },
+    ],
+    // This seed draws the fault `truncated uploads`.
+    finder: { workload: 'offload', nemesis: 'bucket', seconds: 30, seed: 17 },
+    anomalies: ['damaged'],
+    quick: false,
+  },
 ]
 
 export const simulatedBugs: readonly SimulatedBug[] = [

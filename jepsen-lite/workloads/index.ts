@@ -18,7 +18,8 @@ import { requestReply } from './request-reply.ts'
 import { schedules } from './schedules.ts'
 import { sqs } from './sqs/sqs.ts'
 import { store } from './store.ts'
-import { stream } from './stream.ts'
+import { offload } from './streams/offload.ts'
+import { stream } from './streams/stream.ts'
 
 export const workloads: readonly Workload[] = [
   queue,
@@ -32,6 +33,7 @@ export const workloads: readonly Workload[] = [
   requestReply,
   linearizable,
   stream,
+  offload,
   store,
   link,
   amqp,

@@ -47,6 +47,9 @@ describe.each(workloads.map((workload) => [workload.name, workload] as const))('
     expect(drawn.filter((operation) => operation?.f === livenessOperation).length).toBeGreaterThan(drawn.length / 5)
   })
 
+  // So few operations offload no segment. The stage `faults-bucket` runs that workload.
+  if (workload.usesBucket) return
+
   it('is valid on a node without faults, and reaches every event that has a minimum', {
     timeout: 60_000,
   }, async () => {

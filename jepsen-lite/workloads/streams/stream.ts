@@ -11,21 +11,21 @@ import {
   type ReadOptions,
   type Stream,
   type StreamMessage,
-} from '../../client/index.ts'
-import { fields } from '../check/operations.ts'
-import { checkStream, type Row } from '../check/stream.ts'
-import type { Completion, Json, Operation } from '../history.ts'
-import type { Random } from '../random.ts'
-import { completionOf } from '../workers/completion.ts'
-import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
-import { DRAIN } from './draining.ts'
-import { inspect, padded } from './padding.ts'
-import { RecordingConsumer } from './recording-consumer.ts'
+} from '../../../client/index.ts'
+import { fields } from '../../check/operations.ts'
+import { checkStream, type Row } from '../../check/stream.ts'
+import type { Completion, Json, Operation } from '../../history.ts'
+import type { Random } from '../../random.ts'
+import { completionOf } from '../../workers/completion.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../../workload.ts'
+import { DRAIN } from '../draining.ts'
+import { inspect, padded } from '../padding.ts'
+import { RecordingConsumer } from '../recording-consumer.ts'
 
-const STREAM = 'events'
-const BOUND_TOPIC = 'events.published'
+export const STREAM = 'events'
+export const BOUND_TOPIC = 'events.published'
 const UNBOUND_TOPIC = 'appended'
-const SEGMENT_BYTES = [16_384, 32_768, 65_536]
+export const SEGMENT_BYTES = [16_384, 32_768, 65_536]
 const GROUPS = ['early', 'late'] as const
 /** The late group holds so few messages that it needs a backfill again and again. It must drop none for its length. */
 const LATE_LENGTH_MAX = 40
