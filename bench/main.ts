@@ -13,6 +13,7 @@ import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
+import { offloadRows } from './offload/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
 import { partitionsWorkload } from './partitions/workload.ts'
 import { measureInRounds } from './protocols/rounds.ts'
@@ -40,7 +41,7 @@ type RowRun = (bench: Bench) => Promise<Row | Row[]>
 const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
 
 function rowsOf(
-  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'cells'>,
+  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'offload' | 'cells'>,
   options: BenchOptions,
 ): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
@@ -107,6 +108,7 @@ async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: 
   if (isProtocol(name))
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
   else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)
+  else if (name === 'offload') yield* tryRows(name, () => offloadRows(options, stopped), stopped)
   else if (name === 'compaction') yield* tryRows(name, () => compactionRows(options, stopped), stopped)
   else if (name === 'cells') yield* tryRows(name, () => cellsRows(options, stopped), stopped)
   else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)

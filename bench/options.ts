@@ -29,6 +29,7 @@ const aliases = {
   partitions: 'W23',
   compaction: 'W24',
   cells: 'W25',
+  offload: 'W26',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -52,6 +53,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'partitions',
   'compaction',
   'cells',
+  'offload',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -227,7 +229,7 @@ Other protocols (${protocolNames.join(', ')}):
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish, partitions, cells; compaction: keys
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)

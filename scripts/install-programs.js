@@ -4,7 +4,8 @@
  *
  * | Argument   | For                                        | Installs                                                |
  * |------------|--------------------------------------------|---------------------------------------------------------|
- * | none       | `test:programs`, `test:dashboard`, jepsen  | Debian's packages, by apt-get                           |
+ * | none       | `test:programs`, `test:dashboard`, jepsen  | Debian's packages by apt-get, and SeaweedFS             |
+ * | `bucket`   | `npm run bench -- offload`                 | SeaweedFS 4.18 from conda-forge, by micromamba          |
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
@@ -57,15 +58,20 @@ const MIRROR_MAKER_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.
 const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
 /** test/differential/redis/server.ts runs the server in this folder. */
 const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
+/** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
+const SEAWEEDFS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/seaweedfs-4.18')
 const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
 
 const wanted = process.argv.slice(2).join(' ')
-if (wanted === '') installDebianPackages()
+if (wanted === '') {
+  installDebianPackages()
+  installSeaweedfs()
+} else if (wanted === 'bucket') installSeaweedfs()
 else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
 else if (wanted === 'moto') installMoto()
 else if (wanted === 'redis') installRedis()
-else exit(`The argument is \`rabbitmq\`, \`kafka\`, \`moto\` or \`redis\`, not: ${wanted}`)
+else exit(`The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\` or \`redis\`, not: ${wanted}`)
 
 function installDebianPackages() {
   const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
@@ -80,6 +86,11 @@ function installDebianPackages() {
 function installRabbitmq() {
   const advice = 'Install micromamba, or put RabbitMQ 4 on the PATH.'
   installFromCondaForge('rabbitmq-server=4.2.5', RABBITMQ_FOLDER, hasRabbitmq4, advice)
+}
+
+function installSeaweedfs() {
+  const isInstalled = () => existsSync(path.join(SEAWEEDFS_FOLDER, 'bin/weed'))
+  installFromCondaForge('seaweedfs=4.18', SEAWEEDFS_FOLDER, isInstalled, 'Install micromamba.')
 }
 
 function installRedis() {

@@ -17,6 +17,8 @@ const RESPONSE_TIMEOUT_MS = 10_000
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> & {
   /** The nodes also listen for this protocol. Older builds lack the flags, so there is none by default. */
   readonly protocol?: ProtocolName
+  /** Further flags of `meshmq start`. */
+  readonly flags?: readonly string[]
 }
 
 export class BenchCluster {
@@ -89,6 +91,7 @@ export class BenchCluster {
         members,
         ...amqp,
         ...(this.#options.protocol === undefined ? [] : [`--${this.#options.protocol}`, this.protocolServers[i]!]),
+        ...(this.#options.flags ?? []),
         '--log-level',
         'warn',
       ],
