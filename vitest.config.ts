@@ -66,6 +66,7 @@ const projects = [
       'replica/send-window',
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'streams/cleaning/{crashes,random}',
+      'bucket/{losses,nodes}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
       'machine/{redis,quotas,kafka/producers}/random',

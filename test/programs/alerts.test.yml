@@ -401,3 +401,55 @@ tests:
             exp_annotations: { summary: 'Messages were removed from their stream before the group s.slow took them.' }
           - exp_labels: { severity: critical, job: orders, consumer_group: billing }
             exp_annotations: { summary: 'Messages were removed from their stream before the group billing took them.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_bucket_up{job="orders",instance="n1"}', values: '0x100' }
+      - { series: 'meshmq_bucket_up{job="orders",instance="n2"}', values: '1x100' }
+    alert_rule_test:
+      - alertname: MeshmqBucketFails
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: 'n1 cannot use the bucket.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_bucket_damaged_objects{job="orders",instance="n1"}', values: '1x100' }
+      - { series: 'meshmq_bucket_damaged_objects{job="orders",instance="n2"}', values: '0x100' }
+    alert_rule_test:
+      - alertname: MeshmqBucketObjectsDamaged
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1, job: orders }
+            exp_annotations: { summary: 'n1 has found missing or damaged objects in the bucket.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_bucket_waiting_bytes{job="orders",instance="n1"}', values: '6000000000x100' }
+      - { series: 'meshmq_bucket_waiting_bytes{job="orders",instance="n2"}', values: '1000x100' }
+    alert_rule_test:
+      - alertname: MeshmqBucketUploadsLag
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: 'More than 5 GB of segments on n1 wait for their upload.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_bucket_borrowed_objects{job="orders",instance="n1"}', values: '1x100' }
+      - { series: 'meshmq_bucket_borrowed_objects{job="orders",instance="n2"}', values: '0x100' }
+    alert_rule_test:
+      - alertname: MeshmqBucketObjectsBorrowed
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: 'n1 still depends on the objects of the cluster that was backed up.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_bucket_objects{job="orders",instance="n1"}', values: '9x100' }
+      - { series: 'meshmq_bucket_objects{job="orders",instance="n2"}', values: '1x100' }
+      - { series: 'meshmq_bucket_objects_limit{job="orders",instance="n1"}', values: '10x100' }
+      - { series: 'meshmq_bucket_objects_limit{job="orders",instance="n2"}', values: '10x100' }
+    alert_rule_test:
+      - alertname: MeshmqBucketNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: 'n1 counts more than 80 % of the most objects in the bucket.' }
