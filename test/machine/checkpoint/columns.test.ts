@@ -11,6 +11,7 @@ it('declares no point in time as an integer, since the clocks of nodes have frac
     .filter(([name, { read }]) => name.endsWith('Ms') && read === integer.read)
   // These are durations, which the commands accept only as integers.
   expect(whole.map(([name]) => name).sort()).toEqual([
+    'deleteAfterMs',
     'detachGraceMs',
     'leaseMs',
     'rebalanceTimeoutMs',
