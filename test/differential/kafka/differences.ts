@@ -66,7 +66,8 @@ export const differences: readonly Difference[] = [
       if (found?.state !== 'Empty' || found.protocolType !== '') return false
       if (step.api === 'DescribeGroups') return isDeepStrictEqual(meshmq, { ...found, state: 'Dead' })
       if (step.api === 'OffsetDelete') return meshmq === Code.groupIdNotFound
-      const asForNoGroup = JSON.stringify(kafka).replaceAll(`:${Code.unknownMemberId}`, `:${Code.illegalGeneration}`)
+      const noGroup = step.api === 'OffsetCommit' && step.version >= 9 ? Code.groupIdNotFound : Code.illegalGeneration
+      const asForNoGroup = JSON.stringify(kafka).replaceAll(`:${Code.unknownMemberId}`, `:${noGroup}`)
       return isDeepStrictEqual(meshmq, JSON.parse(asForNoGroup))
     },
   },
