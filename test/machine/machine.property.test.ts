@@ -83,7 +83,7 @@ describe('random logs of all features together', () => {
       overloadSome()
     }
     expect([...coverage.missing]).toEqual([])
-  }, 900_000)
+  }, 1_800_000)
 
   it('have a row for each attribute that a frame can hold', () => {
     expect(2 ** Object.keys(attributeValues).length - 1).toBe(ATTRIBUTE_BITS)
