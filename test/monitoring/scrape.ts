@@ -17,18 +17,12 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
   readdirSync(folder).map((file) => [file, readFileSync(path.join(folder, file), 'utf8')]),
 )
 
-/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter, a stream, a bucket, a link and a quota. */
-export async function scrapeNode(): Promise<string> {
+/** Starts two nodes with the features that have metrics only when they are used: a stream, a group, a bucket and a link. */
+export async function startMonitoredMesh() {
   const store = closeAfterTest(await MemoryObjectStore.start())
   const mesh = closeAfterTest(await TestMesh.start({ bucket: store.nodeOption(testFolder()) }, 2))
   const client = await mesh.clientOf()
   await client.admin.setBucket('s3://meshmq')
-  const jobs = client.queue('jobs')
-  await jobs.declare()
-  await jobs.send('dies')
-  const [message] = await jobs.receive()
-  await message!.reject()
-  await jobs.send('waits')
   await client.stream('events').declare({ retention: 'forever', keys: true })
   await client.stream('events').group('all').declare()
   await client.stream('copies').declare({ retention: 'forever' })
@@ -44,6 +38,18 @@ export async function scrapeNode(): Promise<string> {
   await eventually(async () => (await client.admin.links()).length > 0)
   stop.abort()
   await running
+  return { mesh, client }
+}
+
+/** Returns a scrape of the leader of such nodes. They also have a queue with a message, a dead letter and a quota. */
+export async function scrapeNode(): Promise<string> {
+  const { mesh, client } = await startMonitoredMesh()
+  const jobs = client.queue('jobs')
+  await jobs.declare()
+  await jobs.send('dies')
+  const [message] = await jobs.receive()
+  await message!.reject()
+  await jobs.send('waits')
   const leader = mesh.url(await mesh.leader())
   await client.admin.setUser('root', { password: 'root secret', rights: { admin: true }, quotas: { queues: 1 } })
   const headers = { authorization: `Basic ${btoa('root:root secret')}` }

@@ -5,9 +5,7 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { Client } from '../../client/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
-import { monitoringFiles } from '../monitoring/scrape.ts'
-import { closeAfterTest } from '../support/close-after-test.ts'
+import { monitoringFiles, startMonitoredMesh } from '../monitoring/scrape.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 
@@ -40,7 +38,7 @@ async function startPrometheus(hosts: readonly string[]): Promise<string> {
 async function work(client: Client): Promise<void> {
   const jobs = client.queue('jobs')
   await Promise.all(['done', 'failed', 'rejected', 'waits'].map((body) => jobs.send(body)))
-  await client.stream('events').append('event', 1)
+  await client.stream('recent').append('event', 1)
   await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
   for (const message of await jobs.receive({ max: 3 })) {
     if (message.body === 'rejected') await message.reject()
@@ -50,11 +48,10 @@ async function work(client: Client): Promise<void> {
 }
 
 it('every query of the dashboard has a result while a cluster is busy', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 2))
+  const { mesh, client } = await startMonitoredMesh()
   const prometheus = await startPrometheus(mesh.urls.map((url) => new URL(url).host))
-  const client = await mesh.clientOf()
   await client.queue('jobs').declare({ maxAttempts: 2 })
-  await client.stream('events').declare({ retention: { count: 10 } })
+  await client.stream('recent').declare({ retention: { count: 10 } })
   const hasAnswer = async (expr: string) => {
     const query = Object.entries(variables).reduce((text, [name, value]) => text.replaceAll(name, value), expr)
     const response = await fetch(`${prometheus}/api/v1/query?${new URLSearchParams({ query })}`)
