@@ -15,7 +15,7 @@ import type { GroupLog } from '../storage/group/group-log.ts'
 import { LostMessages } from './lost-messages.ts'
 import type { PageStore } from './page-store.ts'
 
-/** At this rate the scrub takes less than 1 % of a core, and a round over a terabyte takes five days. */
+/** The rate is low, since the scrub also runs on an idle node. A round over a terabyte takes five days. */
 const BYTES_PER_SECOND = 2_500_000
 const STEP_PAGES = 256
 /** A short read is followed by the same pause. Otherwise thousands of small files would keep the node busy. */
