@@ -17,8 +17,9 @@ async function load(name: string) {
 }
 
 async function countMemory(name: string): Promise<Counts> {
-  const { messages, start } = await load(name)
+  const { messages, extraWarmUps = 0, start } = await load(name)
   const work = await start()
+  for (let i = 0; i < extraWarmUps; i++) await work.prepare(messages)()
   // Otherwise the buffers of the setup count toward the 32 MiB after which V8 collects garbage.
   globalThis.gc!()
   await work.prepare(messages)()

@@ -29,8 +29,8 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'three nodes, messages of 64 KiB': clusterWorkload(3, 20, publishAndConsume(2, 64 * 1024)),
   'three nodes, one at a time': clusterWorkload(3, 1_000, publishSequentially),
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
-  'Kafka, produce in batches of 100': clusterWorkload(3, 3_000, kafkaProduce),
-  'Kafka, fetch': clusterWorkload(3, 3_000, kafkaFetch),
+  'Kafka, produce in batches of 100': { ...clusterWorkload(3, 3_000, kafkaProduce), extraWarmUps: 30 },
+  'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
   'SQS, send, receive and delete on 10 connections': clusterWorkload(3, 300, sqsSendReceiveDelete),
 }

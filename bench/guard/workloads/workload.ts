@@ -3,6 +3,8 @@
 export interface Workload {
   /** The number of messages that count. As many are handled before them, so that V8 has compiled the code. */
   readonly messages: number
+  /** Further rounds of warm-up, for code that runs only once for many messages. V8's compiler allocates memory too. */
+  readonly extraWarmUps?: number
   start(): Work | Promise<Work>
 }
 
