@@ -120,11 +120,15 @@ async function restart(bench: Bench) {
   await cluster.ready()
   const startSeconds = (performance.now() - startedMs) / 1000
   await untilQuiet(bench)
-  const before = cpuSeconds(cluster.pids)
-  await sleep(options.seconds * 1000)
+  const percentOfCore = async () => {
+    const before = cpuSeconds(cluster.pids)
+    await sleep(options.seconds * 1000)
+    return (100 * (cpuSeconds(cluster.pids) - before)) / options.seconds
+  }
   return {
     'start s': startSeconds,
-    'idle % of a core': (100 * (cpuSeconds(cluster.pids) - before)) / options.seconds,
+    'after start % of a core': await percentOfCore(),
+    'idle % of a core': await percentOfCore(),
     'idle MB': residentBytes(cluster.pid(0)!) / 1e6,
   }
 }

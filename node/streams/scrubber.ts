@@ -9,6 +9,7 @@
  */
 
 import type { Clock } from '../../raft/index.ts'
+import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { pause } from '../base/clock.ts'
 import { type Machine, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import type { GroupLog } from '../storage/group/group-log.ts'
@@ -67,6 +68,7 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     const read = await pages.read(segment, page, count)
     if (read.isIntact.includes(false)) isIntact = false
     lost.add(page, read.bytes, read.isIntact)
+    releaseBuffer(read.bytes)
     page += count
     await pause(clock, STEP_PAUSE_MS, signal)
   }

@@ -8,6 +8,7 @@ import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
 import { systemClock } from '../../base/clock.ts'
+import { nextTurn } from '../../base/time-slice.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
 import { BatchSender } from './batch-sender.ts'
 import { DecodeError } from './codec/bytes.ts'
@@ -38,6 +39,8 @@ const LARGE_APIS: readonly ApiName[] = [
   'OffsetCommit',
   'TxnOffsetCommit',
 ]
+/** Except for a Produce, a request of this size may name thousands of partitions, and take long to decode. */
+const SLOW_DECODE_BYTES = 64 * 1024
 /** The most requests of a connection that may be waiting for their responses. */
 const PENDING_MAX = 64
 /** The idle timeout, like Kafka's connections.max.idle.ms, and the time within which a large request must arrive. */
@@ -195,6 +198,11 @@ export class KafkaConnection {
         throw new ProtocolError(
           `a request of ${request.name} has ${frame.length} bytes, and the limit is ${LARGE_BYTES}`,
         )
+      }
+      if (frame.length > SLOW_DECODE_BYTES && request.name !== 'Produce') {
+        // After a socket's callback, the first wait ends before any timer has run.
+        await nextTurn(systemClock)
+        await nextTurn(systemClock)
       }
       const response = await this.#handle(request, isLarge, admitNext)
       return response === undefined ? [] : await encodeResponse(request.name, request, response)

@@ -24,6 +24,8 @@ import { recordUnmatchedInPartition } from './unmatched.ts'
 const TAIL_SHARE = 1 / 4
 /** A segment holds at most this fraction of each retention limit, because its file can only be removed as a whole. */
 const RETENTION_SHARE = 1 / 10
+/** Bounds the work of an entry, and the number of files for which a reader may have to wait. */
+const LONG_TAILS_MAX = 250
 
 /**
  * Seals older messages into segment files if the partition's tail, or all tails together, have become too large. Call
@@ -61,8 +63,7 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
  * frees about a quarter of all tails' total size, or more. Sealing them together is cheaper: their messages often share
  * log entries, and a node reads each entry once for all seals of a pass.
  *
- * If there are more such tails than a stream may have partitions, only that many of the longest are sealed. That bounds
- * the work of the entry, and the number of files for which a reader may have to wait.
+ * With more partitions than machine version 5 allowed, only the `LONG_TAILS_MAX` longest are sealed.
  */
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state
@@ -75,8 +76,8 @@ function sealLongTails(context: ApplyContext): void {
       long.push({ stream, number, size: tailRanges > ALL_TAILS_RANGES_MAX ? tail.ranges : tail.recordBytes })
     }
   }
-  if (long.length > limits.partitionsMax) long.sort((a, b) => b.size - a.size)
-  for (const { stream, number } of long.slice(0, limits.partitionsMax)) sealOlderHalf(context, stream, number)
+  if (partitions > limits.partitionsMax) long.sort((a, b) => b.size - a.size).splice(LONG_TAILS_MAX)
+  for (const { stream, number } of long) sealOlderHalf(context, stream, number)
 }
 
 /** Seals the older half of a tail. The newer half stays, so that readers near the end need no segment file. */

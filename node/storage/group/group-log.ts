@@ -317,7 +317,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     const bytes = this.held.collect(from, bytesMax, placement, Math.min(last, this.#checkpoint))
     const end = placement.indexes.at(-1)
     if (end === undefined) return undefined
-    await this.#readPlaced(placement)
+    await this.#shared.reader.verify(this.#state.group, placement, this.#onCorrupt)
     return { next: end + 1, bytes }
   }
 

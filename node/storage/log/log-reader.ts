@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path'
 import { type Entry, type GroupId, invariant, type LogIndex } from '../../../raft/index.ts'
+import { releaseBuffer, takeBuffer } from '../../../wire/collections/buffer-pool.ts'
 import { DamagedLogError, StorageFailedError } from '../errors.ts'
 import type { File, Files } from '../files/files.ts'
 import type { Placement, RecordLocation } from './log-index.ts'
@@ -68,16 +69,34 @@ export class LogReader {
    * than a few sectors.
    */
   read(group: GroupId, placement: Placement, onCorrupt: OnCorrupt): Promise<Entry[]> {
-    const read = this.#semaphore.run(async () => {
+    return this.#run(async () => {
       const entries: Entry[] = []
       for (let from = 0; from < placement.indexes.length; ) {
         const span = nextSpan(placement, from)
-        const bytes = await this.#readSpan(span)
+        const bytes = await this.#readSpan(span, Buffer.allocUnsafeSlow(span.bytes))
         for (let i = span.from; i < span.to; i++) this.#decode(group, placement, i, span, bytes, entries, onCorrupt)
         from = span.to
       }
       return entries
     })
+  }
+
+  /** Like `read`, but keeps no entry. It reuses its buffers, so that an idle node need not collect garbage. */
+  verify(group: GroupId, placement: Placement, onCorrupt: OnCorrupt): Promise<void> {
+    return this.#run(async () => {
+      for (let from = 0; from < placement.indexes.length; ) {
+        const span = nextSpan(placement, from)
+        const buffer = takeBuffer(span.bytes)
+        const bytes = await this.#readSpan(span, Buffer.from(buffer.buffer, 0, span.bytes))
+        for (let i = span.from; i < span.to; i++) this.#decode(group, placement, i, span, bytes, [], onCorrupt)
+        releaseBuffer(buffer)
+        from = span.to
+      }
+    })
+  }
+
+  #run<T>(task: () => Promise<T>): Promise<T> {
+    const read = this.#semaphore.run(task)
     const done = read.then(
       () => void this.#inProgress.delete(done),
       () => void this.#inProgress.delete(done),
@@ -117,8 +136,7 @@ export class LogReader {
     await Promise.allSettled(open.map(async ({ file }) => (await file).close()))
   }
 
-  async #readSpan(span: Span): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafeSlow(span.bytes)
+  async #readSpan(span: Span, buffer: Buffer): Promise<Buffer> {
     const segment = this.#use(span.sequence)
     let read: number
     try {

@@ -122,11 +122,11 @@ describe('all streams together', () => {
       world.apply({ ...client.publishFrame(topic), sizes: [size] }).filter((effect) => effect.type === 'seal')
     expect(sealsOf('more', 10_000)).toEqual([])
     const sealed = sealsOf('t', Math.ceil((ALL_TAILS_BYTES_MAX - 10_000 * limits.partitionsMax) / count))
-    expect(sealed).toHaveLength(limits.partitionsMax)
+    expect(sealed).toHaveLength(250)
     const withSegments = world.machine.inspect(({ streams }) =>
       [...streams.values()].flatMap(({ partitions }, i) => (partitions[0]!.segments.length > 0 ? [i] : [])),
     )
-    expect(withSegments.filter(isLong).length).toBeGreaterThan(0.99 * limits.partitionsMax)
+    expect(withSegments.filter(isLong).length).toBe(250)
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 })
