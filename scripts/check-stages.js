@@ -84,7 +84,7 @@ export function stagesOf(isFull) {
       faults('faults-stream', 'stream', 'kill,partition,lost-writes', '', 120),
       // A power cut loses nothing while another node's disk is damaged. With this seed, seven cuts meet intact disks.
       faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120, 15),
-      faults('faults-bucket', 'offload', 'bucket,kill,partition', '', 120),
+      faults('faults-bucket', 'offload', 'bucket,kill,partition,lost-writes', '', 120),
       faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
       faults('faults-link', 'link', 'kill,partition,clients,lost-writes', '', 120),
       // The nemesis `clock` needs libfaketime.

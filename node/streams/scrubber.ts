@@ -41,7 +41,9 @@ export async function scrub(options: ScrubberOptions): Promise<void> {
   const start = random()
   while (!signal.aborted) {
     await scrubLog(options)
-    const segments = options.machine.streams.segments()
+    const segments = options.machine.streams
+      .segments()
+      .filter(({ name, object }) => object === undefined || options.pages.writtenOf(name) > 0)
     const first = Math.floor(start * segments.length)
     for (const segment of [...segments.slice(first), ...segments.slice(0, first)]) await scrubFile(options, segment)
     await pause(clock, SCRUB_PAUSE_MS, signal)
