@@ -12,7 +12,7 @@ import type { Status } from './base/status.ts'
 import { within } from './base/timeouts.ts'
 import type { OpenSocket } from './connection/socket.ts'
 import type { Body, Message } from './message/message.ts'
-import { checkSchema, type StandardSchema } from './message/schema.ts'
+import { checkSchema, type StandardSchema, schemaArgument } from './message/schema.ts'
 import { type Exactly, partsOf, type Topic } from './message/topic.ts'
 import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishBatch } from './publish/batch.ts'
 import type { PubAck } from './publish/pending-items.ts'
@@ -417,13 +417,19 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns the handle of a stream. Nothing is sent until one of its methods is called. */
-  stream<T = Body>(name: string): Stream<T> {
-    return new Stream(name, this.#session, this.#settings)
+  stream<T = Body>(name: string): Stream<T>
+  /** Returns a handle whose schema validates each body. Throws `Validation` for a schema without `~standard`. */
+  stream<T = Body, Given = T>(name: string, schema: StandardSchema<T, Given>): Stream<T, Given>
+  stream(name: string, given?: StandardSchema): Stream {
+    return new Stream(name, this.#session, this.#settings, schemaArgument('stream', given))
   }
 
   /** Returns the handle of a key-value store. Nothing is sent until one of its methods is called. */
-  store<T = Body>(name: string): Store<T> {
-    return new Store(name, this.#session, this.#settings)
+  store<T = Body>(name: string): Store<T>
+  /** Returns a handle whose schema validates each value. Throws `Validation` for a schema without `~standard`. */
+  store<T = Body, Given = T>(name: string, schema: StandardSchema<T, Given>): Store<T, Given>
+  store(name: string, given?: StandardSchema): Store {
+    return new Store(name, this.#session, this.#settings, schemaArgument('store', given))
   }
 
   /**

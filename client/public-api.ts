@@ -101,6 +101,7 @@ export type {
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
 export type { MessageSelector, SingleMessageOptions } from './queue/single-messages.ts'
 export type { QueueFigures, QueueStats } from './queue/stats.ts'
+export type { JobStatus } from './queue/status.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
 export type { RequestOptions } from './request/requester.ts'

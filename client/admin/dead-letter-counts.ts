@@ -3,7 +3,9 @@
  * the setting `deadLetter` changes, or when the queue that they came from is deleted. So every queue with ready
  * messages is queried.
  */
+
 import { MeshError } from '../../wire/errors.ts'
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { DeadLetterCount, Queue } from '../queue/queue.ts'
 import type { QueueFigures } from '../queue/stats.ts'
@@ -16,7 +18,7 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
 }
 
 /** The queue that gets the dead letters of all queues that name no other one. */
-export const DEFAULT_DEAD_LETTER_QUEUE = 'meshmq.dead-letters'
+export const DEFAULT_DEAD_LETTER_QUEUE = DEAD_LETTERS
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
 

@@ -151,14 +151,14 @@ export interface Message<T = unknown> {
 }
 
 /** A message as a handler gets it: a `Message` whose method `progress` is always present. */
-export interface JobMessage<T = unknown> extends Message<T> {
+export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
   /**
    * Reports the progress of the job, which `queue.job` shows until this delivery ends. The value can be anything that a
    * body can be, up to 64 KiB. The call need not be awaited, and of calls in quick succession only the first and the
    * latest are sent. It does nothing unless the queue has the setting `results`. Rejects like `ack`, and with
    * `Validation` or `PayloadTooLarge` for a value that cannot be sent.
    */
-  progress(value: unknown): Promise<void>
+  progress(value: P): Promise<void>
 }
 
 /** The lease and backoff settings of a consumer or subscription. */

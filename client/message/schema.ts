@@ -50,6 +50,13 @@ export function checkSchema(call: string, schema: unknown): void {
   throw new MeshError('Validation', `${call} needs a schema with '~standard', such as those of zod, valibot or arktype`)
 }
 
+/** Checks an optional second argument. It ignores a number, which `names.map(client.stream, client)` passes. */
+export function schemaArgument(call: string, given: StandardSchema | undefined): StandardSchema | undefined {
+  if (typeof given === 'number') return undefined
+  checkSchema(call, given)
+  return given
+}
+
 /**
  * Validates a body with the schema, and never throws. For an invalid body the result has an error that begins with
  * `subject`, a description of the message, and lists the paths of the invalid values.
@@ -86,6 +93,15 @@ export function validateOutgoing(
   if (validation instanceof Promise) return validation
   if (validation.error !== undefined) throw validation.error
   return undefined
+}
+
+/** Combines the results of `validateOutgoing`. The first error wins. */
+export function allValid(
+  validations: readonly (Promise<ValidationResult> | undefined)[],
+): Promise<ValidationResult> | undefined {
+  const pending = validations.filter((each) => each !== undefined)
+  if (pending.length === 0) return undefined
+  return Promise.all(pending).then((results) => results.find(({ error }) => error !== undefined) ?? results[0]!)
 }
 
 /**

@@ -46,7 +46,7 @@ import {
 } from './publish-options.ts'
 import { type Outgoing, Sequencer } from './sequencer.ts'
 import type { SessionContext } from './session-context.ts'
-import { appendAttributes } from './stream-writes.ts'
+import { appendAttributes, type Typed, validateAppend } from './stream-writes.ts'
 import { TopicCheckCache } from './topic-check-cache.ts'
 
 /**
@@ -150,21 +150,23 @@ export class Publisher {
   }
 
   /** Publishes a message to the topic, and stores it in `stream` regardless of that stream's bindings. */
-  append(stream: string, topic: string, body: unknown, options: AppendOptions | undefined): Promise<AppendAck> {
+  append(stream: Typed, topic: Typed, body: unknown, options: AppendOptions | undefined): Promise<AppendAck> {
     const { telemetry } = this.#settings
     const append = (given: AppendOptions | undefined) => this.#append(stream, topic, body, given)
     const appending =
-      telemetry === undefined ? append(options) : telemetry.send('publish', topic, options, callersTrace(), append)
+      telemetry === undefined ? append(options) : telemetry.send('publish', topic.name, options, callersTrace(), append)
     return appending as Promise<AppendAck>
   }
 
-  #append(stream: string, topic: string, body: unknown, options: AppendOptions | undefined): Promise<PubAck> {
+  #append(stream: Typed, topic: Typed, body: unknown, options: AppendOptions | undefined): Promise<PubAck> {
     try {
       rejectUnknown('append', options, APPEND_OPTIONS, 'third')
-      this.#streams.check(stream)
-      this.#topics.check(topic)
+      this.#streams.check(stream.name)
+      this.#topics.check(topic.name)
+      const validation = validateAppend(stream, topic, body)
       const bytes = encodeChecked(body, options, callersTrace())
-      return this.write({ destination: topic, bytes, attributes: appendAttributes(stream, options) }, options)
+      const attributes = appendAttributes(stream.name, options)
+      return this.write({ destination: topic.name, bytes, attributes }, options, validation)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -174,10 +176,14 @@ export class Publisher {
    * Sends an encoded append or store write, whose attributes name its stream, once the cluster supports streams. Throws
    * MeshError Validation for an invalid timeout.
    */
-  write(message: Packed, options: Pick<PublishOptions, 'timeoutMs' | 'signal'> | undefined): Promise<AppendAck> {
+  write(
+    message: Packed,
+    options: Pick<PublishOptions, 'timeoutMs' | 'signal'> | undefined,
+    validation?: Promise<ValidationResult>,
+  ): Promise<AppendAck> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
-    return this.#submit(message, timeoutMs, options?.signal, false, undefined, wait) as Promise<AppendAck>
+    return this.#submit(message, timeoutMs, options?.signal, false, validation, wait) as Promise<AppendAck>
   }
 
   /** Publishes a message that a protocol adapter has encoded. Only its destination and size are validated. */

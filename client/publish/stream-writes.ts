@@ -8,6 +8,7 @@ import { EXPECTED_OFFSET_MAX, type KeyWrite, keyWriteOf, storeDestination } from
 import { callersTrace } from '../base/handler-context.ts'
 import { wholeNumber } from '../base/options.ts'
 import { encodeChecked } from '../message/encode.ts'
+import { allValid, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import type { Packed } from './pending-items.ts'
 import { type AppendOptions, attributesOf } from './publish-options.ts'
 
@@ -30,6 +31,29 @@ export function appendAttributes(stream: string, options: AppendOptions | undefi
   if (expected !== undefined && options?.key === undefined)
     throw new MeshError('Validation', 'expectedOffset needs a key')
   return { ...attributesOf(options, false), stream, keyWrite: keyWriteOf({ expected, kind: 'set' }) }
+}
+
+/** A stream, a store or a topic. */
+export interface Typed {
+  readonly name: string
+  readonly schema?: StandardSchema | undefined
+}
+
+/** The body must fit the schemas of both its topic and its stream. */
+export function validateAppend(stream: Typed, topic: Typed, body: unknown): Promise<ValidationResult> | undefined {
+  if (stream.schema === undefined && topic.schema === undefined) return undefined
+  return allValid([
+    topic.schema && validateOutgoing(topic.schema, body, `the message to '${topic.name}'`),
+    stream.schema && validateOutgoing(stream.schema, body, `the message to the stream '${stream.name}'`),
+  ])
+}
+
+export function validateValue(
+  { name, schema }: Typed,
+  key: string,
+  value: unknown,
+): Promise<ValidationResult> | undefined {
+  return schema && validateOutgoing(schema, value, `the value of the key '${key}' in the store '${name}'`)
 }
 
 export function storeWrite(

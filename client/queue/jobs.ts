@@ -6,17 +6,20 @@ import type { Query } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { type JobRow, LISTED_JOBS_MAX, RESULTS_VERSION } from '../../wire/model/job.ts'
-import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { Body } from '../message/message.ts'
+import { type StandardSchema, validateBody } from '../message/schema.ts'
 import type { Session } from '../session.ts'
 import { readId } from './find.ts'
+import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 
 /** The pause before `queue.result` repeats its query after a retryable error, milliseconds. */
 const RETRY_MS = 250
 const LISTED_BY_DEFAULT = 20
+const DEDUP_ID_VERSION = 6
 
 /** Options of `queue.result`. */
 export interface ResultOptions {
@@ -37,7 +40,7 @@ export interface JobsOptions {
 }
 
 /** A message of a queue with the setting `results`, once its handler has started. */
-export interface Job<R = Body> {
+export interface Job<R = Body, P = Body> {
   /** The id of the message. */
   readonly id: string
   /** `failed`: the message has reached `maxAttempts`. `rejected`: a consumer has rejected it. */
@@ -47,7 +50,7 @@ export interface Job<R = Body> {
   /** When the job ended, or when a running one was delivered. */
   readonly timestamp: Date
   /** For a running job: the latest value of `message.progress` in this attempt. */
-  readonly progress?: Body
+  readonly progress?: P
   /** For a completed job: what its handler returned. */
   readonly result?: R
   /**
@@ -69,37 +72,46 @@ const omissionTexts: Readonly<Record<NonNullable<Job['omitted']>, string>> = {
   unreadable: 'it cannot be read',
 }
 
+export type JobSchemas = { readonly [Field in 'result' | 'progress']?: StandardSchema | undefined }
+
 export class JobQueries {
-  readonly #queue: string
+  readonly queue: string
   readonly #session: Session
   readonly #settings: Settings
+  readonly #schemas: JobSchemas
 
   /** Throws MeshError Validation if the queue's name is invalid. */
-  constructor(queue: string, session: Session, settings: Settings) {
+  constructor(queue: string, session: Session, settings: Settings, schemas: JobSchemas) {
     checkQueueName(queue)
-    this.#queue = queue
+    this.queue = queue
     this.#session = session
     this.#settings = settings
+    this.#schemas = schemas
   }
 
   async list(options: JobsOptions | undefined): Promise<Job[]> {
     rejectUnknown('jobs', options, ['max', 'signal'])
     const max = integer('max', options?.max, LISTED_BY_DEFAULT, LISTED_JOBS_MAX)
     await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
-    return await this.#query('jobs', { max }, options?.signal)
+    const jobs = await this.#query('jobs', { max }, options?.signal)
+    const unreadable = ({ result: _, progress: __, ...job }: Job): Job => ({ ...job, omitted: 'unreadable' })
+    return await Promise.all(jobs.map((job) => this.#validated(job).catch(() => unreadable(job))))
   }
 
-  async get(id: string, options: CallOptions | undefined): Promise<Job | undefined> {
+  async get(id: MessageSelector, options: CallOptions | undefined): Promise<Job | undefined> {
     rejectUnknown('job', options, ['signal'], 'second')
     await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
-    return (await this.#query('job', { message: this.#read(id) }, options?.signal))[0]
+    const job = isDedupId(id)
+      ? await this.#withDedupId(id.dedupId, options?.signal, this.#settings.publishTimeoutMs)
+      : (await this.#query('job', { message: this.#read(id) }, options?.signal))[0]
+    return job && (await this.#validated(job))
   }
 
   /**
    * Waits for a job's result. A long poll lasts only a few seconds, so it is repeated until the deadline, also through
    * an outage.
    */
-  async result(id: string, options: ResultOptions | undefined): Promise<unknown> {
+  async result(selector: MessageSelector, options: ResultOptions | undefined): Promise<unknown> {
     rejectUnknown('result', options, ['timeoutMs', 'signal'], 'second')
     const { requestTimeoutMs, publishTimeoutMs } = this.#settings
     const { clock } = this.#session
@@ -109,11 +121,16 @@ export class JobQueries {
     await this.#untilSupported(Math.min(timeoutMs, publishTimeoutMs), signal)
     let cause: MeshError | undefined
     let isRepeated = false
+    let id = selector
     for (let leftMs = deadlineMs - clock.now(); leftMs > 0; leftMs = deadlineMs - clock.now()) {
-      const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)), isRepeated }
       try {
+        if (isDedupId(id)) {
+          id = await this.#idOf(id.dedupId, signal, leftMs)
+          continue
+        }
+        const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)), isRepeated }
         const [job] = await this.#query('job', query, signal, leftMs)
-        if (job !== undefined) return resultOf(job)
+        if (job !== undefined) return resultOf(await this.#validated(job))
         cause = undefined
         isRepeated = true
       } catch (error) {
@@ -123,8 +140,38 @@ export class JobQueries {
         if (pauseMs > 0) await sleep(clock, pauseMs, signal)
       }
     }
-    const problem = `the queue '${this.#queue}' had no result for ${id} within ${timeoutMs} ms`
+    const job = isDedupId(id) ? `the dedupId '${id.dedupId}'` : id
+    const problem = `the queue '${this.queue}' had no result for ${job} within ${timeoutMs} ms`
     throw new MeshError('Timeout', cause === undefined ? problem : `${problem}; ${cause.message}`, { cause })
+  }
+
+  async #idOf(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<string> {
+    const call = new SingleMessageCall(this.queue, this.#session, timeoutMs, timeoutMs)
+    const locate = async () => (await call.get({ dedupId }, { signal }, 'result'))[0]
+    // The second search finds a failed job that a redrive has returned meanwhile.
+    const found = (await locate()) ?? (await this.#withDedupId(dedupId, signal, timeoutMs)) ?? (await locate())
+    if (found !== undefined) return found.id
+    const problem = `the queue '${this.queue}' has neither a job nor a result with the dedupId '${dedupId}'`
+    throw new MeshError('NoResult', `${problem}; a dedupId names its job only for dedupMs`)
+  }
+
+  async #withDedupId(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<Job | undefined> {
+    const messages = [{ dedupId: checkText('dedupId', dedupId) }]
+    await this.#session.machineVersion.until(DEDUP_ID_VERSION, 'the search for results by dedupId', timeoutMs, signal)
+    const jobs = await this.#query('job', { messages }, signal, timeoutMs)
+    if (jobs.length <= 1) return jobs[0]
+    const problem = `several jobs of the queue '${this.queue}' have the dedupId '${dedupId}'`
+    throw new MeshError('Precondition', `${problem}; name one by its id: ${jobs.map(({ id }) => id).join(', ')}`)
+  }
+
+  /** Replaces the job's result or progress with the output of its schema. Rejects with MeshError Validation. */
+  async #validated(job: Job): Promise<Job> {
+    const field = job.state === 'completed' ? 'result' : 'progress'
+    const schema = this.#schemas[field]
+    if (schema === undefined || job.omitted !== undefined || (field === 'progress' && !(field in job))) return job
+    const checked = await validateBody(schema, job[field], `the ${field} of the job ${job.id}`)
+    if (checked.error !== undefined) throw checked.error
+    return { ...job, [field]: checked.value }
   }
 
   #read(id: string): { session: number; sequence: number } {
@@ -145,7 +192,7 @@ export class JobQueries {
   ): Promise<Job[]> {
     const { requests, settles } = this.#session
     const { idPrefix } = settles
-    const query = { ...fields, name: this.#queue, consistent: true }
+    const query = { ...fields, name: this.queue, consistent: true }
     const rows = (await requests.query(what, query, { signal, timeoutMsMax })) as readonly JobRow[]
     // After a reconnect the query may have gone to another cluster, where an unrelated job may have the same session
     // and sequence number.
@@ -153,6 +200,10 @@ export class JobQueries {
       throw new MeshError('Precondition', 'the client is now connected to another cluster')
     return rows.map((row) => jobOf(row, idPrefix))
   }
+}
+
+function isDedupId(selector: MessageSelector): selector is Exclude<MessageSelector, string> {
+  return Object(selector).dedupId !== undefined
 }
 
 function jobOf({ session, sequence, state, attempt, wallMs, value, omitted }: JobRow, idPrefix: string): Job {

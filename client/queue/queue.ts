@@ -20,7 +20,7 @@ import { deeplyDefined, integer, rejectUnknown, type Settings } from '../base/op
 import type { ReceiveOptions } from '../consume/receive.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
-import type { StandardSchema } from '../message/schema.ts'
+import { checkSchema, type StandardSchema } from '../message/schema.ts'
 import { type BatchResult, type PublishBatchOptions, publishBatch, type SendBatchMessage } from '../publish/batch.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
@@ -31,13 +31,14 @@ import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
 import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
 import type { Handler, JobHandler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
-import { type Job, JobQueries, type JobsOptions, type ResultOptions } from './jobs.ts'
+import { type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
 import { type MessageSelector, SingleMessageCall, type SingleMessageOptions } from './single-messages.ts'
 import type { QueueStats } from './stats.ts'
+import { type JobStatus, statusOf } from './status.ts'
 
 /** The settings of a queue. */
 export interface QueueOptions extends QueueSettings {}
@@ -103,14 +104,23 @@ export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'si
  * permission. Changes wait for the client's `publishTimeoutMs`, and queries for its `requestTimeoutMs`. A call that
  * needs a newer release waits for a rolling upgrade to finish, and rejects with `Unsupported` at the deadline.
  *
- * Consumers get a `T`. Publishers pass a `Given`, which is another type only if the schema transforms values.
+ * Consumers get a `T`. Publishers pass a `Given`, which is another type only if the schema transforms values. The
+ * other type parameters do the same for the results and the progress of jobs, and are set by `returning`.
  */
-export class Queue<T = Body, Given = T> {
+export class Queue<
+  T = Body,
+  Given = T,
+  Output = Body,
+  Progress = Body,
+  OutputGiven = Output,
+  ProgressGiven = Progress,
+> {
   /** The name of the queue. */
   readonly name: string
   readonly #schema: StandardSchema<T, Given> | undefined
   readonly #session: Session
   readonly #settings: Settings
+  #jobSchemas: JobSchemas = {}
 
   constructor(name: string, schema: StandardSchema<T, Given> | undefined, session: Session, settings: Settings) {
     this.name = name
@@ -126,6 +136,21 @@ export class Queue<T = Body, Given = T> {
    */
   static partsOf(given: string | Queue): { readonly name: string; readonly schema?: StandardSchema | undefined } {
     return given instanceof Queue ? { name: given.name, schema: given.#schema } : { name: given }
+  }
+
+  /**
+   * Returns a handle of the same queue whose jobs have typed results and progress: `returning<Report, number>()`, or
+   * `returning(Report, Percent)` with schemas. The schemas validate the values when they are read.
+   */
+  returning<R = Body, P = Body, RGiven = R, PGiven = P>(
+    result?: StandardSchema<R, RGiven>,
+    progress?: StandardSchema<P, PGiven>,
+  ): Queue<T, Given, R, P, RGiven, PGiven> {
+    checkSchema('returning', result)
+    checkSchema('returning', progress)
+    const queue = new Queue<T, Given, R, P, RGiven, PGiven>(this.name, this.#schema, this.#session, this.#settings)
+    queue.#jobSchemas = { result, progress }
+    return queue
   }
 
   /**
@@ -161,14 +186,14 @@ export class Queue<T = Body, Given = T> {
    * Resolves when the consumer is set up, and rejects with `NotFound` if there is no such queue. Everything else is as
    * in `client.subscribe`.
    */
-  consume(handler: JobHandler<T>, options?: ConsumeOptions): Promise<Subscription>
+  consume(handler: JobHandler<T, OutputGiven, ProgressGiven>, options?: ConsumeOptions): Promise<Subscription>
   /**
    * Returns the messages of this queue for a `for await` loop, which must settle each message. The loop throws
    * `NotFound` if there is no such queue.
    */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
-    first?: JobHandler<T> | ConsumeOptions,
+    first?: JobHandler<T, OutputGiven, ProgressGiven> | ConsumeOptions,
     options: ConsumeOptions = {},
   ): Promise<Subscription> | MessageIterator<T> {
     if (typeof first === 'function') {
@@ -320,7 +345,7 @@ export class Queue<T = Body, Given = T> {
    * no result in time, and with `NotFound` if there is no such queue. Rejects with `NoResult` if the message has left
    * the queue without a result, or if its result was deleted before the call.
    */
-  async result<R = Body>(id: string, options?: ResultOptions): Promise<R> {
+  async result<R = Output>(id: MessageSelector, options?: ResultOptions): Promise<R> {
     return (await this.#jobs().result(id, options)) as R
   }
 
@@ -329,15 +354,23 @@ export class Queue<T = Body, Given = T> {
    * message is waiting in the queue, or if the queue has no result for it. The read is linearizable. Rejects with
    * `NotFound` and `Precondition` like `result`.
    */
-  async job<R = Body>(id: string, options?: CallOptions): Promise<Job<R> | undefined> {
+  async job<R = Output>(id: MessageSelector, options?: CallOptions): Promise<Job<R, Progress> | undefined> {
     return await this.#jobs().get(id, options)
+  }
+
+  /**
+   * Returns the state of a job, without waiting. It works in any queue, but only one with the setting `results` knows
+   * its completed jobs. Rejects with `NotFound` if there is no such queue.
+   */
+  async status(id: MessageSelector, options?: CallOptions): Promise<JobStatus<Output, Progress>> {
+    return await statusOf(this.#jobs(), id, options, this.#session, this.#settings)
   }
 
   /**
    * Lists running jobs, and then the latest results, the newest first. The list ends after about 1 MiB of values.
    * Rejects like `job`.
    */
-  async jobs<R = Body>(options?: JobsOptions): Promise<Job<R>[]> {
+  async jobs<R = Output>(options?: JobsOptions): Promise<Job<R, Progress>[]> {
     return await this.#jobs().list(options)
   }
 
@@ -392,7 +425,7 @@ export class Queue<T = Body, Given = T> {
   }
 
   #jobs(): JobQueries {
-    return new JobQueries(this.name, this.#session, this.#settings)
+    return new JobQueries(this.name, this.#session, this.#settings, this.#jobSchemas)
   }
 
   #singleMessages(): SingleMessageCall {

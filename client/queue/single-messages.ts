@@ -57,12 +57,14 @@ export class SingleMessageCall {
   readonly #queue: string
   readonly #session: Session
   readonly #timeoutMs: number
+  readonly #queryMsMax: number
   #signal: AbortSignal | undefined
 
-  constructor(queue: string, session: Session, timeoutMs: number) {
+  constructor(queue: string, session: Session, timeoutMs: number, queryMsMax = Number.POSITIVE_INFINITY) {
     this.#queue = queue
     this.#session = session
     this.#timeoutMs = timeoutMs
+    this.#queryMsMax = queryMsMax
   }
 
   async list(options: ListOptions | undefined): Promise<{ messages: Listed[]; next: string | undefined }> {
@@ -72,8 +74,9 @@ export class SingleMessageCall {
     return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
   }
 
-  async get(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<Listed[]> {
-    const fields = { ...(await this.#beginWith('get', selector, options)), withBodies: true }
+  /** `call` is the name for errors. */
+  async get(selector: MessageSelector, options: SingleMessageOptions | undefined, call = 'get'): Promise<Listed[]> {
+    const fields = { ...(await this.#beginWith(call, selector, options)), withBodies: true }
     // A search by id can stop at the first match. A search by dedupId must be completed, to check that only one message
     // has it.
     const rows = await this.#locate(fields, typeof selector === 'string')
@@ -225,7 +228,10 @@ export class SingleMessageCall {
 
   #query(what: 'list' | 'locate', fields: Fields): Promise<MessagePage> {
     const query = { ...fields, name: this.#queue, consistent: true }
-    return this.#session.requests.query(what, query, { signal: this.#signal }) as Promise<MessagePage>
+    return this.#session.requests.query(what, query, {
+      signal: this.#signal,
+      timeoutMsMax: this.#queryMsMax,
+    }) as Promise<MessagePage>
   }
 
   /**

@@ -14,7 +14,7 @@ import { isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
-import { type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
+import { allValid, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import {
   type AckOptions,
   acceptedWith,
@@ -32,8 +32,17 @@ import {
   MESSAGE_OPTIONS,
   type MessageOptions,
 } from '../publish/publish-options.ts'
-import { appendAttributes, type SetOptions, storeWrite } from '../publish/stream-writes.ts'
+import {
+  appendAttributes,
+  type SetOptions,
+  storeWrite,
+  type Typed,
+  validateAppend,
+  validateValue,
+} from '../publish/stream-writes.ts'
 import type { Session } from '../session.ts'
+import { Store } from '../stream/store.ts'
+import { Stream } from '../stream/stream.ts'
 import { Queue } from './queue.ts'
 
 /**
@@ -58,10 +67,10 @@ export interface Transaction {
    */
   send<Given = unknown>(queue: string | Queue<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
   /** Appends a message to a stream, as `stream.append` does. A `Conflict` fails the whole transaction. */
-  append(
+  append<Given = unknown>(
     stream: string | { readonly name: string },
-    topic: string,
-    body: unknown,
+    topic: string | Topic<Body, Given>,
+    body: Exactly<Given>,
     options?: Omit<AppendOptions, 'signal' | 'timeoutMs'>,
   ): void
   /** Gives a key of a store a value, as `store.set` does. A `Conflict` fails the whole transaction. */
@@ -104,7 +113,7 @@ class Collector implements Transaction {
   readonly #acks: DeliveryAck[] = []
   /** The settlement of each delivery in `#deliveries`, in the same order. */
   readonly #settlements: Settlement[] = []
-  readonly #validations: Promise<ValidationResult>[] = []
+  readonly #validations: (Promise<ValidationResult> | undefined)[] = []
   #isClosed = false
 
   static {
@@ -143,23 +152,31 @@ class Collector implements Transaction {
     this.#add(queueDestination(name), body, options, false, schema, `the message to the queue '${name}'`)
   }
 
-  append(stream: string | { readonly name: string }, topic: string, body: unknown, options?: AppendOptions): void {
+  append(
+    stream: string | { readonly name: string },
+    topic: string | Topic,
+    body: unknown,
+    options?: AppendOptions,
+  ): void {
     this.#checkOpen()
     rejectUnknown('append', options, TRANSACTION_APPEND_OPTIONS)
-    const name = nameOf(stream)
-    checkStreamName(name)
-    checkTopic(topic)
+    const [target, to] = [typed(stream), partsOf(topic)]
+    checkStreamName(target.name)
+    checkTopic(to.name)
+    this.#validations.push(validateAppend(target, to, body))
     this.#messages.push({
-      destination: topic,
+      destination: to.name,
       bytes: this.#encode(body, options),
-      attributes: appendAttributes(name, options),
+      attributes: appendAttributes(target.name, options),
     })
   }
 
   set(store: string | { readonly name: string }, key: string, value: unknown, options?: SetOptions): void {
     this.#checkOpen()
     rejectUnknown('set', options, ['ttlMs', 'ifRevision'])
-    this.#messages.push(storeWrite(nameOf(store), 'set', key, value, options))
+    const target = typed(store)
+    this.#validations.push(validateValue(target, key, value))
+    this.#messages.push(storeWrite(target.name, 'set', key, value, options))
   }
 
   /**
@@ -170,7 +187,7 @@ class Collector implements Transaction {
     const messages = this.#messages.length
     if (messages === 0 && this.#acks.length === 0) return Promise.resolve({ ids: [] })
     const content = contentOf(this.#messages, this.#acks, (rejection) => this.decided(rejection))
-    const validation = this.#validations.length === 0 ? undefined : Promise.all(this.#validations).then(firstInvalid)
+    const validation = allValid(this.#validations)
     return this.#session.publisher.transact(content, options, validation, this.#reportResults())
   }
 
@@ -213,8 +230,7 @@ class Collector implements Transaction {
   ): void {
     this.#checkOpen()
     rejectUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
-    const validation = schema && validateOutgoing(schema, body, subject)
-    if (validation !== undefined) this.#validations.push(validation)
+    this.#validations.push(schema && validateOutgoing(schema, body, subject))
     this.#messages.push({
       destination,
       bytes: this.#encode(body, options),
@@ -232,10 +248,7 @@ class Collector implements Transaction {
   }
 }
 
-function nameOf(named: string | { readonly name: string }): string {
-  return typeof named === 'string' ? named : named?.name
-}
-
-function firstInvalid(results: readonly ValidationResult[]): ValidationResult {
-  return results.find(({ error }) => error !== undefined) ?? results[0]!
+function typed(named: string | { readonly name: string }): Typed {
+  if (named instanceof Stream || named instanceof Store) return named
+  return { name: typeof named === 'string' ? named : named?.name }
 }

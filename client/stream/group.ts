@@ -6,6 +6,7 @@ import type { GroupStart, StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { deeplyDefined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
+import type { StandardSchema } from '../message/schema.ts'
 import { Queue, type QueueChanges, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
@@ -54,12 +55,12 @@ export interface GroupLag {
  * The handle of a group, returned by `stream.group(name)`. A group is a queue named `<stream>.<name>` that reads its
  * messages from the stream. Its consumers share them, and all settings and calls of a queue apply.
  */
-export class Group<T = Body> extends Queue<T> {
+export class Group<T = Body, Given = T> extends Queue<T, Given> {
   readonly #calls: StreamCalls
   readonly #session: Session
 
-  constructor(stream: string, name: string, session: Session, settings: Settings) {
-    super(`${stream}.${name}`, undefined, session, settings)
+  constructor(stream: string, name: string, session: Session, settings: Settings, schema?: StandardSchema<T, Given>) {
+    super(`${stream}.${name}`, schema, session, settings)
     this.#calls = new StreamCalls(stream, session, settings)
     this.#session = session
     session.handleKinds.addGroup(stream, name)
@@ -155,6 +156,6 @@ export class Group<T = Body> extends Queue<T> {
     const info: StreamInfo = await this.#calls.info(query, signal)
     const { identity } = info
     const offsets = startOffsets(info, start, this.#session.settles.idPrefix + identity)
-    return { start: offsets, identity, orLater: start.kind === 'time' }
+    return { start: offsets, identity, orLater: start.kind === 'time' || start.kind === 'last' }
   }
 }

@@ -73,7 +73,9 @@ export class PageSource {
     const offsets = resolved.map((offset, number) => (isOldest(number) ? OLDEST_OFFSET : offset))
     // A reader that does not resume has no values for the tombstones that were removed before it began.
     const deletionsFrom = info.completeFrom?.map((from, number) =>
-      start.kind === 'time' || resolved[number]! <= (start.kind === 'offset' ? partitions[number]!.first : 0)
+      start.kind === 'time' ||
+      start.kind === 'last' ||
+      resolved[number]! <= (start.kind === 'offset' ? partitions[number]!.first : 0)
         ? from
         : 0,
     )
@@ -142,6 +144,7 @@ export function startOffsets(
   source: string,
 ): number[] {
   if (start.kind === 'time') return [...offsetsAtTime!]
+  if (start.kind === 'last') return partitions.map((each) => Math.max(each.first, endsOf(each).readableEnd - 1))
   if (start.kind !== 'after' && start.kind !== 'offset') {
     // `'new'` begins at the stable offset, since the messages of an open Kafka transaction count as new when it
     // commits.

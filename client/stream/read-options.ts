@@ -1,16 +1,19 @@
 /** The options of `stream.read`. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { checkText } from '../../wire/model/name-checks.ts'
+import { checkPattern, checkText } from '../../wire/model/name-checks.ts'
 import { flag, isOptions, rejectUnknown, time, wholeNumber } from '../base/options.ts'
+import type { StandardSchema } from '../message/schema.ts'
 import { type Position, parsePosition } from './position.ts'
 
 /**
- * Where a reader begins: at the oldest message, at the next new one, after a saved `position`, at an offset (a list with
- * one for each partition, if there are several), or at the first message that was stored at a time or later.
+ * Where a reader begins: at the oldest message, at the last one of each partition, at the next new one, after a saved
+ * `position`, at an offset (a list with one for each partition, if there are several), or at the first message that was
+ * stored at a time or later.
  */
 export type ReadFrom =
   | 'first'
+  | 'last'
   | 'new'
   | { readonly after: string }
   | { readonly offset: number | readonly number[] }
@@ -32,6 +35,8 @@ export interface ReadOptions {
   readonly from?: ReadFrom | undefined
   /** Only the messages with this key. Needs a stream with `keys`. Default: all messages. */
   readonly key?: string | undefined
+  /** Only the messages whose topics match one of these patterns. Default, and with `[]`: all messages. */
+  readonly match?: string | readonly string[] | undefined
   /** With `false` the reader ends after the messages that were confirmed when it began. Default `true`: it waits for more. */
   readonly follow?: boolean | undefined
   /**
@@ -44,7 +49,7 @@ export interface ReadOptions {
 }
 
 export type Start =
-  | { readonly kind: 'first' | 'new' }
+  | { readonly kind: 'first' | 'last' | 'new' }
   | { readonly kind: 'after'; readonly position: Position }
   | { readonly kind: 'offset'; readonly offsets: readonly number[] }
   | { readonly kind: 'time'; readonly timeMs: number }
@@ -52,21 +57,30 @@ export type Start =
 export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signal'> {
   /** Selects the keys with this prefix. Only for stores. */
   readonly prefix?: string
+  readonly match?: readonly string[]
+  readonly schema?: StandardSchema | undefined
   readonly start: Start
   readonly follow: boolean
 }
 
 /** Validates the options of `stream.read`. Throws MeshError Validation. */
 export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
-  rejectUnknown('read', options, ['from', 'key', 'follow', 'onGap', 'signal'])
+  rejectUnknown('read', options, ['from', 'key', 'match', 'follow', 'onGap', 'signal'])
   const { from = 'first', follow, onGap, signal } = options
   if (onGap !== undefined && typeof onGap !== 'function') throw new MeshError('Validation', 'onGap must be a function')
   const key = options.key === undefined ? undefined : checkText('key', options.key)
-  return { start: startOf(from), key, follow: flag('follow', follow, true), onGap, signal }
+  const match = [options.match ?? []].flat()
+  for (const pattern of match) checkPattern(pattern)
+  if (from === 'last' && (key !== undefined || match.length > 0))
+    throw new MeshError(
+      'Validation',
+      "from: 'last' is the last message of each partition, and takes neither key nor match",
+    )
+  return { start: startOf(from), key, match, follow: flag('follow', follow, true), onGap, signal }
 }
 
 export function startOf(from: ReadFrom): Start {
-  if (from === 'first' || from === 'new') return { kind: from }
+  if (from === 'first' || from === 'last' || from === 'new') return { kind: from }
   if (isOptions(from) && Object.keys(from).length === 1) {
     if ('after' in from) return { kind: 'after', position: parsePosition(from.after) }
     if ('time' in from) return { kind: 'time', timeMs: time('time', from.time) }
@@ -75,5 +89,5 @@ export function startOf(from: ReadFrom): Start {
       return { kind: 'offset', offsets }
     }
   }
-  throw new MeshError('Validation', "from must be 'first', 'new', { after }, { offset } or { time }")
+  throw new MeshError('Validation', "from must be 'first', 'last', 'new', { after }, { offset } or { time }")
 }

@@ -1,6 +1,7 @@
 /** Reads a stream page by page. The next page is fetched while the program handles the current one. */
 import { MeshError } from '../../wire/errors.ts'
 import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
@@ -111,7 +112,11 @@ export class Reader<T> implements StreamReader<T> {
     const offsets = offsetsAfter(gap === undefined ? page : { offsets: page.offsets, ranges: [gap] })
     const isAtEnd = page.isAtEnd !== false && opening.ends?.every((end, partition) => offsets[partition]! >= end)
     this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))
-    this.#messages = messagesOf(page, opening.source, opening.idPrefix)
+    const { match = [], schema } = this.#read
+    let messages = messagesOf(page, opening.source, opening.idPrefix)
+    if (match.length > 0) messages = messages.filter(({ topic }) => match.some((each) => topicMatches(each, topic)))
+    if (schema !== undefined) await Promise.all(messages.map((each) => each.deleted || each.validate(schema)))
+    this.#messages = messages
     this.#taken = 0
     this.#pageEnd = { position: formatPosition({ source: opening.source, offsets }) }
     if (this.#messages.length === 0) this.#last = this.#pageEnd

@@ -8,8 +8,9 @@ import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.t
 import { sleep } from '../base/timeouts.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import type { Body } from '../message/message.ts'
+import type { StandardSchema } from '../message/schema.ts'
 import type { AppendAck } from '../publish/pending-items.ts'
-import { type SetOptions, storedKeyOf, storeWrite } from '../publish/stream-writes.ts'
+import { type SetOptions, storedKeyOf, storeWrite, validateValue } from '../publish/stream-writes.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import type { Session } from '../session.ts'
 import { declarationOf } from './declaration.ts'
@@ -82,15 +83,18 @@ const increments = new WeakMap<Session, Map<string, Promise<number>>>()
  * Stores, streams and queues share one namespace, the permission `queues` and the quota for queues. All calls but
  * `declare` and `drop` reject with `NotFound` if the store does not exist.
  */
-export class Store<T = Body> {
+export class Store<T = Body, Given = T> {
   /** The name of the store. */
   readonly name: string
+  /** Validates each value when it is written and when it is read. */
+  readonly schema: StandardSchema<T, Given> | undefined
   readonly #session: Session
   readonly #settings: Settings
   readonly #calls: StreamCalls
 
-  constructor(name: string, session: Session, settings: Settings) {
+  constructor(name: string, session: Session, settings: Settings, schema?: StandardSchema<T, Given>) {
     this.name = name
+    this.schema = schema
     this.#session = session
     this.#settings = settings
     this.#calls = new StreamCalls(name, session, settings, checkStoreName)
@@ -107,12 +111,19 @@ export class Store<T = Body> {
    * Returns the value of a key, or undefined if it has none. The read sees every write that was confirmed before the
    * call.
    */
-  async get(key: string, options?: CallOptions): Promise<StoreEntry<T> | undefined> {
+  get(key: string, options?: CallOptions): Promise<StoreEntry<T> | undefined> {
+    return this.#get(key, options, this.schema)
+  }
+
+  async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
     const stored = (await this.#calls.query('storeValue', query, signalOf(options))) as StoredValue | null
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
-    const { body, timestamp } = new StoredMessage(this.name, key, stored)
+    const message = new StoredMessage(this.name, key, stored)
+    if (schema !== undefined)
+      await message.validate(schema, `the value of the key '${key}' in the store '${this.name}'`)
+    const { body, timestamp } = message
     return {
       value: body as T,
       revision,
@@ -125,7 +136,7 @@ export class Store<T = Body> {
    * Gives the key a value, and resolves with its revision. Rejects with `Conflict` if `ifRevision` does not hold, and
    * with `LimitExceeded` if the store is full.
    */
-  async set(key: string, value: T, options?: SetOptions & CallOptions): Promise<{ readonly revision: number }> {
+  async set(key: string, value: Given, options?: SetOptions & CallOptions): Promise<{ readonly revision: number }> {
     rejectUnknown('set', options, ['ttlMs', 'ifRevision', 'signal'], 'third')
     return { revision: (await this.#write('set', key, value, options)).offset! }
   }
@@ -162,7 +173,7 @@ export class Store<T = Body> {
     const { clock } = this.#session
     if (clock.now() >= deadlineMs) throw new MeshError('Overloaded', `too many increments of the key '${key}' wait`)
     for (let backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
-      const { value, revision } = (await this.get(key, { signal })) ?? { value: 0, revision: null }
+      const { value, revision } = (await this.#get(key, { signal })) ?? { value: 0, revision: null }
       if (typeof value !== 'number')
         throw new MeshError('Precondition', `the value of the key '${key}' is not a number`)
       if (Math.abs(value + by) > Number.MAX_SAFE_INTEGER) {
@@ -208,7 +219,11 @@ export class Store<T = Body> {
       // such as an outage, are ignored here, since the reader handles them itself.
       if (error.code === 'Precondition' || error.code === 'Validation') throw error
     })
-    for await (const message of new Reader<T>(this.name, this.#session, this.#settings, { ...read, ...filter })) {
+    for await (const message of new Reader<T>(this.name, this.#session, this.#settings, {
+      ...read,
+      ...filter,
+      schema: this.schema,
+    })) {
       const { key = message.topic, offset: revision } = message
       yield message.deleted
         ? { key, revision, deleted: true, value: undefined }
@@ -236,7 +251,8 @@ export class Store<T = Body> {
     value: unknown,
     options?: SetOptions & CallOptions,
   ): Promise<AppendAck> {
-    return this.#session.publisher.write(storeWrite(this.name, kind, key, value, options), options)
+    const validation = kind === 'delete' ? undefined : validateValue(this, key, value)
+    return this.#session.publisher.write(storeWrite(this.name, kind, key, value, options), options, validation)
   }
 }
 

@@ -98,7 +98,11 @@ export function offsetsAfter({ offsets, ranges }: Pick<StreamPage, 'offsets' | '
   return after
 }
 
-export function messagesOf(page: StreamPage, source: string, idPrefix: string): StreamMessage<unknown>[] {
+export function messagesOf(
+  page: StreamPage,
+  source: string,
+  idPrefix: string,
+): (StreamMessage<unknown> & LazyContent)[] {
   if (page.messages === undefined) return []
   const rows = decodeDeliverFrame(page.messages).deliveries
   const context = { page, source, idPrefix }

@@ -6,6 +6,8 @@ import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
+import type { StandardSchema } from '../message/schema.ts'
+import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { AppendAck } from '../publish/pending-items.ts'
 import type { AppendOptions } from '../publish/publish-options.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
@@ -26,15 +28,18 @@ import { StreamCalls } from './stream-calls.ts'
  * and with `Unsupported` at the deadline while the cluster still runs an older release. All but `declare` and `delete`
  * reject with `NotFound` if the stream does not exist.
  */
-export class Stream<T = Body> {
+export class Stream<T = Body, Given = T> {
   /** The name of the stream. */
   readonly name: string
+  /** Validates each body when it is written and when it is read. */
+  readonly schema: StandardSchema<T, Given> | undefined
   readonly #session: Session
   readonly #settings: Settings
   readonly #calls: StreamCalls
 
-  constructor(name: string, session: Session, settings: Settings) {
+  constructor(name: string, session: Session, settings: Settings, schema?: StandardSchema<T, Given>) {
     this.name = name
+    this.schema = schema
     this.#session = session
     this.#settings = settings
     this.#calls = new StreamCalls(name, session, settings)
@@ -80,14 +85,18 @@ export class Stream<T = Body> {
    * it is not bound to the topic. The queues and other streams that are bound to the topic get the message too,
    * atomically. Needs the permission `publish` for the topic.
    */
-  append(topic: string, body: T, options?: AppendOptions): Promise<AppendAck> {
-    return this.#session.publisher.append(this.name, topic, body, options)
+  append<Event extends Given = Given>(
+    topic: string | Topic<Body, Event>,
+    body: Exactly<Event>,
+    options?: AppendOptions,
+  ): Promise<AppendAck> {
+    return this.#session.publisher.append(this, partsOf(topic), body, options)
   }
 
   /** Returns a reader. Any number of readers can read the same messages. Throws `Validation` for an invalid option. */
   read(options?: ReadOptions): StreamReader<T> {
     checkStreamName(this.name)
-    return new Reader(this.name, this.#session, this.#settings, readSettingsOf(options))
+    return new Reader(this.name, this.#session, this.#settings, { ...readSettingsOf(options), schema: this.schema })
   }
 
   /** Returns the settings of the stream, and the offsets and sizes of its partitions. */
@@ -98,9 +107,9 @@ export class Stream<T = Body> {
   }
 
   /** Returns the handle of a group, whose consumers share the messages of this stream. Nothing is sent until it is used. */
-  group(name: string): Group<T> {
+  group(name: string): Group<T, Given> {
     if (typeof name !== 'string' || name === '') throw new MeshError('Validation', 'a group needs a name')
-    return new Group(this.name, name, this.#session, this.#settings)
+    return new Group(this.name, name, this.#session, this.#settings, this.schema)
   }
 
   async #command(command: ControlCommand, options: CallOptions | undefined): Promise<void> {

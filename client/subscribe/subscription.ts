@@ -30,7 +30,7 @@ import type { SubscribeSettings } from './subscribe-options.ts'
 export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
 
 /** A `Handler` for the messages of a queue, which may report their progress. */
-export type JobHandler<T = unknown> = (message: JobMessage<T>) => unknown
+export type JobHandler<T = unknown, R = unknown, P = unknown> = (message: JobMessage<T, P>) => R | PromiseLike<R>
 
 /** Options of `subscription.close`. */
 export interface CloseOptions {

@@ -164,6 +164,7 @@ describe('meshmq job', () => {
       /^MESSAGE +STATE +ATTEMPT +SINCE +VALUE\n.* running .* 40\n.* rejected .* no font\n.* completed .* {"pages":3}\n$/,
     )
     expect(await json('job', 'show', 'renders', running!.id)).toMatchObject({ state: 'running', progress: 40 })
+    expect(await json('job', 'status', 'renders', running!.id)).toMatchObject({ state: 'running', progress: 40 })
     expect(await mesh('job', 'result', 'renders', done!.id)).toMatchObject({ code: 0, stdout: '{"pages":3}\n' })
     const failure = (text: RegExp) => ({ code: 1, stderr: expect.stringMatching(text) })
     expect(await mesh('job', 'result', 'renders', bad!.id)).toMatchObject(failure(/Remote: .* no font/))

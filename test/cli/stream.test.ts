@@ -140,6 +140,14 @@ it('stream append prints the offset, which a duplicate does not have', async () 
 })
 
 describe('stream read', () => {
+  it('prints bytes as text if they are text, and takes --match and --from last', async () => {
+    const orders = await filled([])
+    for (const text of ['{"a":"é"}', 'a\nb']) await orders.append('text', Buffer.from(text))
+    await orders.append('binary', Buffer.of(0, 27))
+    expect((await read('--match', 'text')).stdout).toBe('0:0 text {"a":"é"}\n0:1 text "a\\nb"\n')
+    expect((await read('--from', 'last')).stdout).toBe('0:2 binary {"type":"Buffer","data":[0,27]}\n')
+  })
+
   it('begins at an offset, at a time or after a position, and ends after --max', async () => {
     await filled(['a', 'b', 'c'])
     expect(await read('--offset', '1', '--max', '1')).toEqual({ ...silent, stdout: '0:1 new b\n' })

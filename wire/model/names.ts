@@ -72,3 +72,6 @@ function wordsProblem(name: string, what: string, allowed: (part: string) => boo
   }
   return undefined
 }
+
+/** The queue that gets the dead letters of queues without the setting `deadLetter`. */
+export const DEAD_LETTERS = 'meshmq.dead-letters'

@@ -5,9 +5,11 @@
  *
  * The line ends with performance data after a `|`, which such systems graph.
  */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueRow } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { NodeStatus } from '../../admin/index.ts'
 import { type ClusterView, viewCluster } from '../connect/cluster-view.ts'
 import {
@@ -40,7 +42,7 @@ interface Thresholds extends SessionOptions {
 }
 
 /** `check lag` skips this queue unless it is named: dead letters stay until an operator handles them. */
-const DEAD_LETTERS = 'meshmq.dead-letters'
+const SKIPPED_QUEUE = DEAD_LETTERS
 const PAGE = 500
 /** A delivery within this many milliseconds shows that the queue has a worker, even if no consumer is listed. */
 const RECENT_DELIVERY_MS = 60_000
@@ -73,7 +75,7 @@ export function addCheckCommands(program: Command): void {
   const lag = check
     .command('lag')
     .description('check the age of the oldest ready message')
-    .argument('[queue]', `name of the queue or consumer group (default: all except ${DEAD_LETTERS})`)
+    .argument('[queue]', `name of the queue or consumer group (default: all except ${SKIPPED_QUEUE})`)
   addThresholds(lag, '<duration>', 'this age (seconds, or such as 5m)', parseAge, 1_800, 3_600)
   lag.addHelpText('after', example('meshmq check lag billing --warning 1m --critical 10m'))
   addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
@@ -250,7 +252,7 @@ function stateOf(value: number, { warning, critical }: Thresholds): State {
 
 async function oldest(client: Client): Promise<QueueRow | undefined> {
   const { queues } = await client.admin.queuePage({ sort: 'age', descending: true, limit: 2 })
-  return queues.find(({ queue }) => queue !== DEAD_LETTERS)
+  return queues.find(({ queue }) => queue !== SKIPPED_QUEUE)
 }
 
 /** Finds the row of a queue by paging through the queues whose names contain its name. */

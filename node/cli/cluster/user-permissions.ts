@@ -1,6 +1,8 @@
 /** Computes the changes to a user's permissions (`rights`) for `meshmq user allow` and `meshmq user deny`. */
+
 import type { UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   finePermissions,
   hasPlainPermission,
@@ -13,8 +15,6 @@ import {
   sharesNames,
 } from '../../../wire/model/permissions.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
-
-const DEAD_LETTERS = 'meshmq.dead-letters'
 
 export interface PermissionChanges {
   readonly changes: UserChanges

@@ -5,6 +5,7 @@
  *     --json          one JSON object a line
  *     --raw           the body alone, byte by byte
  */
+import { isUtf8 } from 'node:buffer'
 import { type Command, Option } from 'commander'
 import type { StoredMessage, StreamMessage } from '../../../client/index.ts'
 import { isJson } from './body.ts'
@@ -75,7 +76,15 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   }
   if (message.deleted) return printLine(`${partition}:${offset} (the key ${key} is deleted)`)
   const details = describeDetails(headers, { id, key, correlationId })
-  return printLine(`${partition}:${offset} ${topic} ${describeBody(body)}${details}`)
+  return printLine(`${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${details}`)
+}
+
+/** Returns bytes as one line of text, if they are text. Most Kafka producers write text without a content type. */
+function textIn(body: unknown): string | undefined {
+  if (!(body instanceof Uint8Array) || body.length === 0 || !isUtf8(body)) return undefined
+  const text = Buffer.from(body).toString()
+  if (/(?![\t\n\r])\p{Cc}/u.test(text)) return undefined
+  return /[\n\r]/.test(text) ? JSON.stringify(text) : escapeControls(text)
 }
 
 /** The indented lines that follow a body on a terminal: one for the defined `fields`, and one for each header. */

@@ -4,7 +4,7 @@ import type { ReadFrom } from '../../../client/index.ts'
 import { collectList, parseInteger, parseTime } from './parse.ts'
 
 export interface StartOptions {
-  readonly from?: 'first' | 'new'
+  readonly from?: 'first' | 'last' | 'new'
   readonly offset?: readonly number[]
   readonly time?: Date
   readonly after?: string
@@ -13,7 +13,7 @@ export interface StartOptions {
 /** Adds the options that choose where to begin in a stream. `fromText` is the help text of `--from`. */
 export function addStartOptions(command: Command, fromText: string): Command {
   const starts = [
-    new Option('--from <start>', fromText).choices(['first', 'new']),
+    new Option('--from <start>', fromText).choices(['first', 'last', 'new']),
     new Option('--offset <n,…>', 'begin at this offset; one for each partition').argParser(parseOffsets),
     new Option('--time <time>', 'begin at this time, such as 2027-01-31T09:00').argParser(parseTime),
     new Option('--after <position>', "begin after the message with this position, which 'stream read --json' prints"),

@@ -4,7 +4,7 @@ import type { Client, StreamMessage } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { printHint } from '../io/output.ts'
-import { parseInteger } from '../io/parse.ts'
+import { collectList, parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printStreamMessage } from '../io/print-message.ts'
 import { addStartOptions, type StartOptions, startOf } from '../io/stream-start.ts'
 
@@ -12,6 +12,7 @@ interface ReadCommandOptions extends SessionOptions, PrintOptions, StartOptions 
   readonly follow?: boolean
   readonly max?: number
   readonly key?: string
+  readonly match?: readonly string[]
 }
 
 export function addReadCommand(stream: Command): void {
@@ -19,8 +20,12 @@ export function addReadCommand(stream: Command): void {
     .command('read')
     .description('print the messages of a stream; the stream keeps them')
     .argument('<name>', 'name of the stream')
-  addStartOptions(command, 'begin at the oldest message (default), or wait for new ones')
+  addStartOptions(
+    command,
+    'begin at the oldest message (default), at the last one of each partition, or wait for new ones',
+  )
     .option('--key <key>', 'only the messages with this key; the stream must keep keys')
+    .option('--match <pattern>', 'only the messages whose topics match; repeatable', collectList)
     .option('-f, --follow', 'wait for new messages at the end')
     .option('--max <n>', 'exit after this many messages', parseInteger(1))
   addPrintOptions(
@@ -38,7 +43,7 @@ Examples:
 
 Each message is a line with its partition and offset, its topic and its body, as in
   0:17 orders.created hello
-Bodies are printed as by 'meshmq sub'.`,
+Bodies are printed as by 'meshmq sub', but bytes that are UTF-8 text are printed as text.`,
   )
   command.action((name: string, options: ReadCommandOptions) =>
     withStoppableClient(options, (client, stop) => printMessages(client, name, options, stop)),
@@ -51,7 +56,8 @@ Bodies are printed as by 'meshmq sub'.`,
  */
 async function printMessages(client: Client, name: string, options: ReadCommandOptions, stop: AbortSignal) {
   const follow = options.follow === true || options.from === 'new'
-  const reader = client.stream(name).read({ from: startOf(options), key: options.key, follow, signal: stop })
+  const { key, match } = options
+  const reader = client.stream(name).read({ from: startOf(options), key, match, follow, signal: stop })
   let last: StreamMessage | undefined
   let printed = 0
   try {

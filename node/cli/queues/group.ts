@@ -26,7 +26,7 @@ export function addGroupCommands(program: Command): void {
   addReadOptions(list).action(listGroups)
   const declare = addStartOptions(
     named('declare', 'create a group'),
-    'begin at the oldest message (default), or the next',
+    'begin at the oldest message (default), the last, or the next',
   )
     .alias('create')
     .option('--match <pattern>', 'take only the messages whose topic matches; repeatable', collect)
@@ -38,7 +38,7 @@ export function addGroupCommands(program: Command): void {
   addReadOptions(lag).action(showLag)
   const seek = addStartOptions(
     named('seek', 'make a group continue elsewhere'),
-    'begin at the oldest message, or the next',
+    'begin at the oldest message, the last, or the next',
   )
     .option('--dry-run', 'only show how the lag would change')
     .option('-y, --yes', 'do not ask for confirmation')

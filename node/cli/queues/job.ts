@@ -34,6 +34,13 @@ export function addJobCommands(program: Command): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job show renders qm2x9k4c-0-40960-17'))
   addSessionOptions(show).action(showJob)
+  const status = add('status', 'show whether a job is waiting, delayed, running, completed, failed or unknown')
+    .argument('<id>', 'id of the message')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq job status renders qm2x9k4c-0-40960-17'))
+  addSessionOptions(status).action(async (name: string, id: string, options: JobOptions) =>
+    printFields(await withClient(options, (client) => client.queue(name).status(id)), options),
+  )
   const result = add('result', 'wait until a job has ended, and print its result; fails if the job has failed')
     .argument('<id>', 'id of the message')
     .option('--wait <duration>', 'how long to wait', parseDuration(1, limits.ageMsMax), DEFAULT_WAIT_MS)
@@ -58,9 +65,14 @@ function summaryOf({ progress, result = progress, error, omitted }: Job): string
 async function showJob(name: string, id: string, options: JobOptions): Promise<void> {
   const job = await withClient(options, (client) => client.queue(name).job(id))
   if (job === undefined) throw new MeshError('NotFound', `the queue '${name}' neither runs ${id} nor has its result`)
-  if (options.json) return printJson(job)
-  const fields = Object.entries({ ...job, timestamp: job.timestamp.toISOString() })
-  await printLine(fields.map(([field, value]) => `${field}: ${formatBody(value)}`).join('\n'))
+  await printFields(job, options)
+}
+
+function printFields(job: object, { json }: JobOptions): Promise<void> {
+  if (json) return printJson(job)
+  const textOf = (value: unknown) => (value instanceof Date ? value.toISOString() : formatBody(value))
+  const lines = Object.entries(job).map(([field, value]) => `${field}: ${textOf(value)}`)
+  return printLine(lines.join('\n'))
 }
 
 async function printResult(name: string, id: string, options: JobOptions & { readonly wait: number }): Promise<void> {

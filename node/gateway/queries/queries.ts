@@ -164,7 +164,7 @@ export class Queries implements QueryHandler {
     this.streams = new StreamReads(sources, this.partitions)
     this.redis = new RedisGateway(sources, this.partitions)
     this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
-    this.#jobReads = new JobReads(replica.machine, bodies)
+    this.#jobReads = new JobReads(replica.machine, bodies, clock)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)
   }
 

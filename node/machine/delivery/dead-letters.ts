@@ -3,8 +3,10 @@
  * another one, with their counters reset. Their bodies stay where they are in the log. Dead letters for a stream wait
  * until the leader has copied them (apply/dead-letter-copy.ts).
  */
+
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { limits } from '../../../wire/limits.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   type DeadLetterRecord,
   type ErrorLocation,
@@ -31,7 +33,8 @@ import { enqueue } from './enqueue.ts'
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
  */
-export const DEAD_LETTERS = 'meshmq.dead-letters'
+export { DEAD_LETTERS }
+
 /** The id of the default dead-letter queue. Generated ids are far higher. */
 const DEAD_LETTERS_ID = 1
 /** The TTL of the default dead-letter queue: two weeks. Operators can override it. */

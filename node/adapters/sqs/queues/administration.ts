@@ -1,6 +1,7 @@
 /** Operations that create, change, list and delete queues. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import { Protocol, type ProtocolDefaults, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
@@ -23,7 +24,7 @@ const UNORDERED = { perKey: { concurrency: 1_000 } }
  * ListQueues hides the default dead-letter queue. Programs expect a new account to have no queues, and to be able to
  * delete all queues that it lists.
  */
-const UNLISTED = 'meshmq.dead-letters'
+const UNLISTED = DEAD_LETTERS
 /**
  * The most purge commands for one PurgeQueue. Each deletes thousands of messages in flight, but receivers may get
  * others meanwhile.

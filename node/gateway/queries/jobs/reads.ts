@@ -1,5 +1,5 @@
 /** Answers the queries about jobs, with their values from the log. waits.ts has the waits for results. */
-import type { Entry } from '../../../../raft/index.ts'
+import type { Clock, Entry } from '../../../../raft/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { viewOf } from '../../../../wire/frame.ts'
 import type { JobReports } from '../../../../wire/frames/job-reports.ts'
@@ -7,6 +7,7 @@ import type { Query } from '../../../../wire/frames/session.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
+import { runInSlices } from '../../../base/time-slice.ts'
 import {
   type Machine,
   positionFrame,
@@ -27,26 +28,31 @@ type Jobs = Pick<Machine, 'queues'>
 export class JobReads {
   readonly #machine: Jobs
   readonly #bodies: BodyReader
+  readonly #clock: Pick<Clock, 'defer'>
   /**
    * For each log entry, the decoded job reports (results and progress) of the settle frame that was read last. They are
    * cached because jobs that ended together are usually read together.
    */
   readonly #frames = new WeakMap<Entry, { readonly number: number; readonly reports: JobReports | undefined }>()
 
-  constructor(machine: Jobs, bodies: BodyReader) {
+  constructor(machine: Jobs, bodies: BodyReader, clock: Pick<Clock, 'defer'>) {
     this.#machine = machine
     this.#bodies = bodies
+    this.#clock = clock
   }
 
   /**
-   * Answers the query `job` with at most one row, and `jobs` with the running jobs and then the latest results.
+   * Answers the query `job` with a row for each job that it names, and `jobs` with the running jobs and then the latest results.
    * `outcome` is how the job ended, if the query has waited for that.
    */
   async read(query: Query, outcome?: JobOutcome): Promise<JobRow[]> {
     if (typeof outcome === 'object') return [await this.#withValue(outcome)]
     const rows: JobRow[] = []
     let bytes = 0
-    for (const job of select(this.#jobsOf(query.name ?? ''), query)) {
+    const { name = '', messages: [ref] = [] } = query
+    const jobs =
+      ref && 'dedupId' in ref ? await this.#withDedupId(name, ref.dedupId) : select(this.#jobsOf(name), query)
+    for (const job of jobs) {
       if (bytes >= LIST_BYTES_MAX) break
       const row = await this.#withValue(job)
       rows.push(row)
@@ -54,6 +60,18 @@ export class JobReads {
     }
     if (outcome === 'gone' && rows.length === 0) throw noResult(query.name!)
     return rows
+  }
+
+  async #withDedupId(name: string, dedupId: string): Promise<StoredJob[]> {
+    const finding = this.#machine.queues.withDedupId(name, dedupId, {})
+    const ids = finding === undefined ? [] : await runInSlices(this.#clock, finding)
+    if (ids.length > LISTED_JOBS_MAX)
+      throw new MeshError(
+        'LimitExceeded',
+        `more than ${LISTED_JOBS_MAX} messages have this dedup id; name the job by its id`,
+      )
+    const jobs = this.#jobsOf(name)
+    return ids.flatMap((id) => jobs.result(id) ?? jobs.running(1, id))
   }
 
   #jobsOf(name: string): QueueJobs {

@@ -1,0 +1,86 @@
+/** Finds the state of one job in its queue, among the queue's results, or among its dead letters. */
+import { MeshError } from '../../wire/errors.ts'
+import type { DeathReason } from '../../wire/frames/deliver.ts'
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
+import type { CallOptions } from '../base/abort.ts'
+import { defined, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Body, DeadLetter } from '../message/message.ts'
+import type { Session } from '../session.ts'
+import { findMessage } from './find.ts'
+import type { Job, JobQueries } from './jobs.ts'
+import type { Listed } from './list.ts'
+import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
+import type { QueueStats } from './stats.ts'
+
+/** The result of `queue.status`. */
+export interface JobStatus<R = Body, P = Body>
+  extends Pick<Job<R, P>, 'progress' | 'result' | 'errorName' | 'errorStack' | 'omitted'> {
+  /** `unknown`: there is neither the message, nor its result, nor its dead letter. */
+  readonly state: 'waiting' | 'delayed' | 'running' | 'completed' | 'failed' | 'unknown'
+  /** The id of the message, unless the state is `unknown`. */
+  readonly id?: string
+  /** The number of the next, present or last delivery, starting at 1. It is 0 if the job has failed without one. */
+  readonly attempt?: number
+  /** When a delayed job becomes due. */
+  readonly dueAt?: Date
+  /** Why the job has failed. */
+  readonly reason?: DeathReason
+  /** The message of the last error, also while the job waits for a retry. */
+  readonly error?: string
+}
+
+const states = { ready: 'waiting', delayed: 'delayed', 'in-flight': 'running' } as const
+
+export async function statusOf(
+  jobs: JobQueries,
+  selector: MessageSelector,
+  options: CallOptions | undefined,
+  session: Session,
+  { publishTimeoutMs }: Settings,
+): Promise<JobStatus> {
+  rejectUnknown('status', options, ['signal'], 'second')
+  const [name, signal] = [jobs.queue, options?.signal]
+  const locate = async (queue: string, origin?: string) =>
+    (await new SingleMessageCall(queue, session, publishTimeoutMs).get(selector, { signal, origin }, 'status'))[0]
+  const queued = await locate(name)
+  if (queued !== undefined && queued.state !== 'in-flight') return queuedStatus(queued)
+
+  const stats = (await session.requests.query('queue', { name, consistent: true }, { signal })) as QueueStats
+  const job = stats.results ? await jobs.get(queued?.id ?? selector, { signal }) : undefined
+  if (job !== undefined) return jobStatus(job)
+  if (queued !== undefined) return queuedStatus(queued)
+
+  const { deadLetter = DEAD_LETTERS } = stats
+  if (typeof deadLetter === 'string') {
+    for (const queue of new Set([deadLetter, DEAD_LETTERS])) {
+      const dead = await locate(queue, name).catch(unlessInvisible)
+      if (dead !== undefined) return failedStatus(dead.id, dead.deadLetters[0]!)
+    }
+  } else if (typeof selector === 'string' && !('drop' in deadLetter)) {
+    // A dead letter that was published again may be in any queue, and only an id can be searched for in all.
+    const { copies } = await findMessage(selector, signal, session, publishTimeoutMs)
+    const record = copies.map(({ deadLetters }) => deadLetters[0]).find((each) => each?.queue === name)
+    if (record !== undefined) return failedStatus(selector, record)
+  }
+  // A redrive may have returned the message since the first search.
+  const returned = await locate(name)
+  return returned === undefined ? { state: 'unknown' } : queuedStatus(returned)
+}
+
+function queuedStatus({ id, state, attempt, dueAt, lastError }: Listed): JobStatus {
+  const { message: error, name: errorName, stack: errorStack } = lastError ?? {}
+  return { state: states[state], id, attempt, ...defined({ dueAt, error, errorName, errorStack }) }
+}
+
+function failedStatus(id: string, { reason, attempts, error, errorName, errorStack }: DeadLetter): JobStatus {
+  return { state: 'failed', id, attempt: attempts, reason, ...defined({ error, errorName, errorStack }) }
+}
+
+function jobStatus({ state, timestamp: _, ...job }: Job): JobStatus {
+  return state === 'failed' || state === 'rejected' ? { state: 'failed', ...job, reason: state } : { state, ...job }
+}
+
+function unlessInvisible(error: unknown): undefined {
+  if (error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Forbidden')) return undefined
+  throw error
+}
