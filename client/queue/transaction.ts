@@ -41,8 +41,6 @@ import {
   validateValue,
 } from '../publish/stream-writes.ts'
 import type { Session } from '../session.ts'
-import { Store } from '../stream/store.ts'
-import { Stream } from '../stream/stream.ts'
 import { Queue } from './queue.ts'
 
 /**
@@ -248,7 +246,8 @@ class Collector implements Transaction {
   }
 }
 
-function typed(named: string | { readonly name: string }): Typed {
-  if (named instanceof Stream || named instanceof Store) return named
-  return { name: typeof named === 'string' ? named : named?.name }
+/** Any object with a name may stand for a stream or a store, and its field `schema` may mean something else. */
+function typed(named: string | Typed): Typed {
+  if (typeof named === 'string') return { name: named }
+  return named?.schema?.['~standard'] === undefined ? { name: named?.name } : named
 }
