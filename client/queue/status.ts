@@ -50,7 +50,7 @@ export async function statusOf(
   if (job !== undefined) return jobStatus(job)
   if (queued !== undefined) return queuedStatus(queued)
 
-  const { deadLetter = DEAD_LETTERS } = stats
+  const deadLetter = stats.deadLetter || DEAD_LETTERS
   if (typeof deadLetter === 'string') {
     for (const queue of new Set([deadLetter, DEAD_LETTERS])) {
       const dead = await locate(queue, name).catch(unlessInvisible)

@@ -17,6 +17,8 @@ describe('help', () => {
   it('lists every command', async () => {
     const { code, stdout } = await runCli(['--help'])
     expect(code).toBe(0)
+    expect(stdout).toMatch(/^Streams:\n {2}stream /m)
+    expect(stdout).not.toContain('Commands:')
     for (const command of ['dev', 'start', 'pub', 'sub', 'request', 'reply', 'queue', 'cluster', 'repair', 'cert']) {
       expect(stdout).toMatch(new RegExp(`^ {2}${command}\\b`, 'm'))
     }

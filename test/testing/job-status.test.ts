@@ -94,3 +94,12 @@ it('types and validates results and progress', async () => {
   // @ts-expect-error The handler must return a string.
   await typed.consume(() => 1)
 })
+
+it('answers for a queue whose dead letters go to a stream', async () => {
+  await client.stream('parked').declare({ retention: 'forever' })
+  await jobs.declare({ deadLetter: 'parked' })
+  await jobs.send(1, byDedupId)
+  await (await take()).reject()
+  expect(await jobs.status(byDedupId)).toMatchObject({ state: 'failed' })
+  expect(await jobs.status({ dedupId: 'other' })).toEqual({ state: 'unknown' })
+})
