@@ -35,7 +35,7 @@ export function decodingError(message: Content): Error | undefined {
   }
 }
 
-function textOf(message: Content, indent: number): string {
+export function textOf(message: Content, indent: number): string {
   const unreadable = decodingError(message)
   if (unreadable !== undefined) return unreadable.message
   try {

@@ -20,6 +20,7 @@ import { retentionText } from '../streams/retention-text.ts'
 import { StoreValues } from '../streams/store-values.tsx'
 import { StreamGroups } from '../streams/stream-groups.tsx'
 import { StreamMessages } from '../streams/stream-messages.tsx'
+import { isSearch, SearchForm, SearchResults } from '../streams/stream-search.tsx'
 
 const columns: readonly Column[] = [
   { label: 'Partition' },
@@ -107,13 +108,22 @@ function Contents({ route, stream }: StreamProps) {
           <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
         </>
       )}
-      <h2>{hasSeveral && mayRead ? `Messages of partition ${partition}` : isStore ? 'Values' : 'Messages'}</h2>
+      <h2>
+        {hasSeveral && mayRead && !isSearch(route)
+          ? `Messages of partition ${partition}`
+          : isStore
+            ? 'Values'
+            : 'Messages'}
+      </h2>
+      {mayRead && !isStore && <SearchForm route={route} />}
       {mayRead && isStore ? (
         <StoreValues route={route} store={stream.stream} />
+      ) : mayRead && isSearch(route) ? (
+        <SearchResults key={`${route.name} ${route.params}`} route={route} />
       ) : mayRead ? (
         <StreamMessages key={partition} route={route} stream={stream} partition={partition} />
       ) : (
-        <Nothing>Reading the messages takes the permission ‘queues’ for this stream.</Nothing>
+        <Nothing>Reading the messages takes the permission ‘read’ for this stream.</Nothing>
       )}
     </>
   )

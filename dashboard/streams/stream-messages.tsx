@@ -5,6 +5,7 @@ import { count } from '../format.ts'
 import { bodyPreview, bodyText, decodingError } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
 import { Detail } from '../parts/details.tsx'
+import { NumberField, numberIn } from '../parts/fields.tsx'
 import { type Column, PageLink, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
@@ -15,7 +16,7 @@ import { readPartition } from './read-partition.ts'
 
 const PAGE_ROWS = 20
 
-const columns: readonly Column[] = [{ label: 'Offset' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
+const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
 
 interface StreamMessagesProps {
   /** Its parameter `before` is the offset at which the page ends. Without it, the page has the newest messages. */
@@ -45,19 +46,7 @@ export function StreamMessages({ route, stream, partition }: StreamMessagesProps
     <div class="messages of-stream" aria-busy={!isCurrent}>
       <Failure error={error} />
       {value?.messages.length === 0 && <Nothing>{`There are no ${isNewest ? '' : 'older '}messages.`}</Nothing>}
-      <Table columns={columns}>
-        {value?.messages.map((message) => (
-          <tr key={message.id}>
-            <td>{count(message.offset)}</td>
-            <td class="content">
-              <Content message={message} />
-            </td>
-            <td class="number">
-              <Time at={message.timestamp} />
-            </td>
-          </tr>
-        ))}
-      </Table>
+      <MessageTable messages={value?.messages ?? []} />
       {(!isNewest || older !== undefined) && (
         <nav class="pager" aria-label="Pages of messages">
           <PageLink href={isNewest ? undefined : to()}>Newest</PageLink>
@@ -65,7 +54,41 @@ export function StreamMessages({ route, stream, partition }: StreamMessagesProps
           <PageLink href={older === undefined ? undefined : to(older)}>Older →</PageLink>
         </nav>
       )}
+      <form
+        class="inline"
+        onSubmit={(event) => {
+          event.preventDefault()
+          const offset = numberIn(new FormData(event.currentTarget), 'offset')
+          location.hash = to(offset === undefined ? undefined : offset + 1)
+        }}
+      >
+        <NumberField label="Offset" name="offset" />
+        <button type="submit">Jump</button>
+      </form>
     </div>
+  )
+}
+
+export function MessageTable(props: {
+  readonly messages: readonly StreamMessage[]
+  readonly showsPartitions?: boolean
+}) {
+  const { messages, showsPartitions } = props
+  return (
+    <Table columns={[{ label: showsPartitions ? 'Partition:offset' : 'Offset' }, ...columns]}>
+      {messages.map((message) => (
+        <tr key={`${message.partition} ${message.offset}`}>
+          <td>{showsPartitions ? `${message.partition}:${message.offset}` : count(message.offset)}</td>
+          <td class="content excerpt">{message.key}</td>
+          <td class="content">
+            <Content message={message} />
+          </td>
+          <td class="number">
+            <Time at={message.timestamp} />
+          </td>
+        </tr>
+      ))}
+    </Table>
   )
 }
 

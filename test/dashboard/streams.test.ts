@@ -74,6 +74,31 @@ it('A stream is listed, paged through and deleted, as far as the permissions all
   await sees(page, 'There is no such stream.')
 })
 
+it('A search finds keys, headers and bodies in all partitions, and continues after its limit', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const orders = (await mesh.client('n1')).stream('orders')
+  await orders.declare({ partitions: 2, retention: 'forever' })
+  await Promise.all(Array.from({ length: 60 }, () => orders.append('new', 'hay', { key: 'a' })))
+  await orders.append('new', 1, { key: '<b>Needle</b>' })
+  await orders.append('new', 2, { key: 'a', headers: { tool: 'needle' } })
+  await orders.append('new', Buffer.from('a needle'), { key: 'd' })
+  const page = await openDashboard(mesh.url('n1'), 'streams/orders')
+  const enter = async (label: string, text: string) => {
+    await page.getByLabel(label).fill(text)
+    await page.getByRole('button', { name: label === 'Offset' ? 'Jump' : 'Search' }).click()
+  }
+  await enter('Offset', '2')
+  await eventually(async () => (await page.locator('.messages td:first-child').allInnerTexts()).join() === '2,1,0')
+  await enter('Text in a key', 'needle')
+  await sees(page, 'Found 3 in 63 messages. The search has reached the end.')
+  await sees(page, '<b>Needle</b>')
+  await enter('Text in a key', 'hay')
+  await page.getByRole('link', { name: 'Continue' }).click()
+  await sees(page, 'Found 10 in')
+  await enter('Since', '2999-01-01T00:00')
+  await sees(page, 'Found 0 in 0 messages. The search has reached the end.')
+})
+
 it('The page of a stream lists its groups with their lag, and links to their queues', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
   const client = await mesh.client('n1', { token: TOKEN })
