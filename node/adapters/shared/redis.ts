@@ -38,8 +38,8 @@ export interface RedisServices {
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
-   * Downloads the offloaded entries that the transactions would deliver again, since a reply cannot fail once its write
-   * is applied. Undefined if there are none. Rejects with MeshError.
+   * Downloads the offloaded entries that the transactions would deliver again, so that a failure of the bucket changes
+   * nothing. Undefined if there are none. Rejects with MeshError.
    */
   preload(transactions: readonly RedisTransaction[]): Promise<void> | undefined
   /**

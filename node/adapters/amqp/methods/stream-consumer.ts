@@ -60,6 +60,7 @@ export class StreamConsumer implements BufferHolder {
   #credit: number
   #page: readonly StreamMessage[] = []
   #taken = 0
+  #isOpen = false
   #isOver = false
   #awaitsDrain = false
   /** Wakes the consumer's delivery loop if it is waiting, for example for a free prefetch slot. */
@@ -82,8 +83,8 @@ export class StreamConsumer implements BufferHolder {
   }
 
   /**
-   * Resolves when the start offset is determined. Deliveries begin in a later event-loop turn, so that they follow the
-   * caller's `basic.consume-ok`.
+   * Resolves when later publishes can no longer move the consumer's start. Deliveries begin in a later event-loop turn,
+   * so that they follow the caller's `basic.consume-ok`.
    */
   async begin(): Promise<void> {
     const { client, clock } = this.#context
@@ -94,7 +95,7 @@ export class StreamConsumer implements BufferHolder {
     consumersOf.set(client, others.add(this))
     try {
       await this.#callbacks.registration.add()
-      this.#fill(await this.#open(clock.now() + OPEN_MS_MAX))
+      await this.#tryToOpen(clock.now() + OPEN_MS_MAX)
     } catch (error) {
       this.close()
       throw error
@@ -102,14 +103,24 @@ export class StreamConsumer implements BufferHolder {
     clock.defer(() => void this.#run().catch((error: unknown) => this.#failed(error)))
   }
 
-  /** Opens the reader, and retries until `untilMs` while the node fetches the first messages from a peer. */
-  async #open(untilMs: number): Promise<StreamMessage[]> {
+  async #open(): Promise<void> {
+    this.#fill(await this.#reader.open(this.#arguments.start))
+    this.#isOpen = true
+  }
+
+  /**
+   * Opens the reader, and retries until `untilMs` while the node fetches the first messages from a peer. Waiting for the
+   * bucket is left to the delivery loop, since an outage may be long, and an error would close the whole connection.
+   */
+  async #tryToOpen(untilMs: number): Promise<void> {
+    const { start } = this.#arguments
     for (;;) {
       try {
-        return await this.#reader.open(this.#arguments.start)
+        return await this.#open()
       } catch (error) {
-        if (!(error instanceof MeshError) || error.code !== 'Overloaded' || this.#context.clock.now() >= untilMs)
-          throw error
+        if (!(error instanceof MeshError) || error.code !== 'Overloaded') throw error
+        if (this.#reader.isOffloaded && start !== 'next' && start !== 'last') return
+        if (this.#context.clock.now() >= untilMs) throw error
       }
       await this.#pause(RETRY_MS)
     }
@@ -145,7 +156,8 @@ export class StreamConsumer implements BufferHolder {
       if (this.#taken >= this.#page.length) this.#fill([])
       else if (this.#taken > taken) this.#buffers.keep(this, this.#reader.pageBytes)
       try {
-        if (this.#page.length === 0 && this.#maySend()) this.#fill(await this.#reader.next())
+        if (!this.#isOpen) await this.#open()
+        else if (this.#page.length === 0 && this.#maySend()) this.#fill(await this.#reader.next())
         else if (clock.now() < checkAtMs) {
           await this.#pause(checkAtMs - clock.now())
           continue

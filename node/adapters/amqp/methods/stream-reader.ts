@@ -67,6 +67,10 @@ export class StreamReader {
     return this.#pageBytes
   }
 
+  get isOffloaded(): boolean {
+    return this.#view.streamMetadata(this.name)?.offload === true
+  }
+
   /** Moves the offsets back, so that `next` reads these messages again. They are the unsent rest of the last page. */
   rewind(messages: readonly StreamMessage[]): void {
     const offsets = [...this.#offsets]

@@ -9,7 +9,13 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import { type Condition, namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
+import {
+  type Condition,
+  isRead,
+  namesOf,
+  type Operation,
+  type RedisTransaction,
+} from '../../../../wire/redis/operations.ts'
 import type { PipelineResult, Stop } from '../../../../wire/redis/results.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
@@ -37,6 +43,8 @@ const SHARED_REQUESTS_MAX = 16
 const SHARED_BYTES_MAX = 16 * 1024
 /** The rejections that come from the state of the cluster, whatever the commands. */
 const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
+/** The operations of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
+const REDELIVERIES: readonly Operation['type'][] = ['claim', 'claimIdle', 'retake']
 /** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
 const CLIENT_NAME_MAX = 60
 
@@ -347,6 +355,11 @@ export class Executor {
       const reply = await answer()
       return reply === wrongType ? this.#wrongTypeOf(operations) : reply
     } catch (thrown) {
+      if (thrown instanceof MeshError && writes && this.#redeliversOffloaded(operations))
+        return errorOf({
+          code: thrown.code,
+          message: `the entries are pending for this consumer, but ${thrown.message}`,
+        })
       if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied')) {
         throw new UnknownOutcome(thrown.message)
       }
@@ -356,6 +369,19 @@ export class Executor {
       if (!(reply instanceof ErrorReply)) throw thrown
       return new Aggregate('sequence', new Array<Reply>(count).fill(reply))
     }
+  }
+
+  /**
+   * Whether the writes among these operations only deliver pending entries of offloaded streams again. The download
+   * before such a write can miss entries, for example those that become idle meanwhile. An error reply is safe although
+   * the write was applied, because the entries stay pending, and a later claim or read returns them.
+   */
+  #redeliversOffloaded(operations: readonly Operation[]): boolean {
+    const { login, services } = this.#connection
+    const view = login.raw && services.host.viewOf(login.raw.session)
+    return operations.every(
+      (each) => isRead(each) || (REDELIVERIES.includes(each.type) && view?.streamMetadata(each.name)?.offload),
+    )
   }
 
   /**
