@@ -9,6 +9,7 @@
  */
 
 import { Command, CommanderError } from 'commander'
+import { shownServer } from '../../client/connection/server-url.ts'
 import { packageVersion } from '../base/version.ts'
 import { addBackupCommands } from './cluster/backup.ts'
 import { addBucketCommands } from './cluster/bucket.ts'
@@ -127,11 +128,20 @@ async function run(args: readonly string[]): Promise<number> {
     // Commander throws for help and version too. Help with a nonzero exit code means that a command is missing.
     if (error.exitCode === 0) return 0
     if (error.code !== 'commander.help') {
-      printError('Validation', withSettingHint(error.message.replace(/^error: /, '')))
+      printError('Validation', withSettingHint(withoutSecrets(error.message.replace(/^error: /, ''), args)))
     }
     // A usage error of `meshmq check` exits with UNKNOWN, since a monitoring system would read code 2 as CRITICAL.
     return args[0] === 'check' ? UNKNOWN : EXIT_USAGE
   }
+}
+
+/** Commander's errors quote the wrong argument, which may be an address with a password, or a list of addresses. */
+function withoutSecrets(message: string, args: readonly string[]): string {
+  return args
+    .map((arg) => arg.replace(/^(--[\w-]+=|-\w)/, ''))
+    .flatMap((value) => [value, ...value.split(',')])
+    .filter((value) => /:.*@|:\/\/.*\?/s.test(value))
+    .reduce((text, address) => text.replaceAll(address, () => shownServer(address)), message)
 }
 
 function fail(error: unknown): number {

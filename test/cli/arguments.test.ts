@@ -66,6 +66,16 @@ describe('wrong arguments are reported on one line, with exit code 2', () => {
     ],
     ['a missing argument', ['pub'], /missing required argument 'topic'/],
     ['an argument too many', ['pub', 'a', 'b', 'c'], /too many arguments/],
+    [
+      'a wrong address, without its password',
+      ['link', 'run', 'l', '--from', 'amqp://me:secret@127.0.0.1:1'],
+      /argument 'amqp:\/\/127.0.0.1:1' is invalid/,
+    ],
+    [
+      'an unknown option, without its password',
+      ['link', 'ls', '--to=ws://me:secret@127.0.0.1:1'],
+      /unknown option '--to=ws:\/\/127.0.0.1:1\/'/,
+    ],
     ['a count of zero', ['pub', 'a', 'b', '--count', '0'], /--count <n>' argument '0' is invalid.*at least 1/],
     ['a prefetch beyond the limit', ['sub', 'a', '--prefetch', '10001'], /from 1 to 10000/],
     ['a header without a value', ['pub', 'a', 'b', '-H', 'tenant'], /must be key=value/],
