@@ -27,6 +27,9 @@ const PAUSE_MS = 500
 /** The longest pause of a stopped link between two attempts. Each refused attempt costs the destination a log entry. */
 const STOPPED_MS_MAX = 10_000
 const POLL_MS = 2_000
+/** A runner records temporary errors at most this often, since the write makes the batch of another runner conflict. */
+const OUTAGE_REPORT_MS = 30_000
+const OUTAGE_CHARACTERS_MAX = 1_000
 /** Each message may have its own topic, and the record needs one too. */
 const BATCH_MESSAGES_MAX = limits.frameTopicsMax - 1
 
@@ -49,7 +52,7 @@ class Stop extends Error {
 
   constructor(kind: LinkProblem['kind'], message: string, changes: Partial<LinkRecord> = {}) {
     super(message)
-    this.changes = { afterRefused: undefined, ...changes, problem: { kind, message } }
+    this.changes = { afterRefused: undefined, outage: undefined, ...changes, problem: { kind, message } }
   }
 }
 
@@ -67,6 +70,7 @@ export class LinkRunner {
   #batchMax = BATCH_MESSAGES_MAX
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
+  #outageReportDueMs = 0
   #warning: string | undefined
 
   constructor(settings: RunnerSettings) {
@@ -101,6 +105,7 @@ export class LinkRunner {
         isStandby = error.code === 'Conflict'
         if (isStandby) continue
         this.#warn('a link waits', error.message)
+        await this.#reportOutage(error)
         await sleep(this.#context.clock, PAUSE_MS, signal)
       }
     }
@@ -139,7 +144,7 @@ export class LinkRunner {
     checkEnds(from, to)
     const messages = sourceMessagesOf(page)
     const isIdle = distance(value.offsets, offsetsAfter(page)) === 0 && !value.problem && !value.skipsGaps
-    if (isIdle && this.#context.clock.now() < this.#heartbeatDueMs) return
+    if (isIdle && !value.outage && this.#context.clock.now() < this.#heartbeatDueMs) return
     for (;;) {
       const batch = messages.slice(0, this.#batchMax)
       const offsets = batch.length === messages.length ? offsetsAfter(page) : offsetsAfterBatch(page, batch)
@@ -191,7 +196,7 @@ export class LinkRunner {
       if (mayHideGap && page.offsets.some((first, number) => first > 0 && !offsets[number])) throw gap('records')
       if (page.gap === undefined) {
         const skipped = value.skipped + distance(value.offsets, offsets)
-        const cleared = { problem: undefined, afterRefused: undefined, skipsGaps: undefined }
+        const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
         return { page, record: { ...value, ...cleared, offsets, deletionsFrom, skipped } }
       }
       const [partition, offset, count] = page.gap
@@ -232,6 +237,26 @@ export class LinkRunner {
     }
     await this.#changesWithin(revision, this.#stoppedMs)
     this.#stoppedMs = Math.min(2 * this.#stoppedMs, STOPPED_MS_MAX)
+  }
+
+  /** Records a temporary error if the destination can be reached, so that operators see why the link is stalled. */
+  async #reportOutage(error: MeshError): Promise<void> {
+    const nowMs = this.#context.clock.now()
+    if (nowMs < this.#outageReportDueMs) return
+    this.#outageReportDueMs = nowMs + OUTAGE_REPORT_MS
+    const { name } = this.#settings
+    const message = error.message.slice(0, OUTAGE_CHARACTERS_MAX)
+    try {
+      const entry = await this.#records.get(name)
+      if (entry === undefined) return
+      const { value, revision, timestamp } = entry
+      if (value.isRemoved || value.problem || value.outage?.message === message) return
+      const sinceMs = value.outage?.sinceMs ?? timestamp.getTime()
+      await this.#records.set(name, { ...value, outage: { message, sinceMs } }, revision)
+    } catch (failure) {
+      // The next round handles the errors of the destination.
+      if (!(failure instanceof MeshError)) throw failure
+    }
   }
 
   async #changesWithin(revision: number, ms: number): Promise<boolean> {

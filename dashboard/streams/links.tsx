@@ -1,5 +1,5 @@
 /** The links that copy streams into this cluster, with their lag. */
-import { LINKS_STORE } from '../../wire/model/links/link.ts'
+import { LINKS_STORE, linkAlarmsOf } from '../../wire/model/links/link.ts'
 import { count, duration } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { Alerts, Failure } from '../parts/notice.tsx'
@@ -29,7 +29,7 @@ export function Links() {
     <>
       <h2>Links</h2>
       <Failure error={error} />
-      <Alerts alarms={value.flatMap(({ link, problem }) => (problem ? `${link}: ${problem.message}` : []))} />
+      <Alerts alarms={linkAlarmsOf(value)} />
       <Table columns={columns}>
         {value.map(({ link, stream, into, state, lag, lagMs, copied, skipped }) => (
           <tr key={link}>

@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander'
 import type { Client, ReadFrom } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { linkAlarmsOf } from '../../../wire/model/links/link.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { formatDuration, SECOND_MS } from '../io/duration.ts'
@@ -108,7 +109,7 @@ async function listLinks(options: Flags): Promise<void> {
     return [link, stream, into, state, `${lag}`, behind, `${copied}`, `${skipped}`]
   })
   await printTable(['LINK', 'STREAM', 'INTO', 'STATE', 'LAG', 'BEHIND', 'COPIED', 'SKIPPED'], rows)
-  for (const { link, problem } of links) if (problem !== undefined) printNote(`${link}: ${problem.message}`)
+  for (const alarm of linkAlarmsOf(links)) printNote(alarm)
 }
 
 async function skipMessages(name: string, options: Flags): Promise<void> {

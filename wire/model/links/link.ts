@@ -34,6 +34,8 @@ export interface LinkStats {
   readonly state: 'running' | 'stopped' | 'stalled'
   /** Why the link has stopped. */
   readonly problem: LinkProblem | undefined
+  /** Why the link is stalled: the last error of a runner. Undefined if no runner has reported one here. */
+  readonly lastError: string | undefined
   /** The offsets that were left to copy at `updatedAt`. With compaction or Kafka's transactions, not all have a message. */
   readonly lag: number
   /** About how far the copy is behind, in milliseconds. It grows while the link is stopped or stalled. */
@@ -61,6 +63,8 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   /** About when the oldest message that is left to copy was stored. */
   readonly behindSinceMs?: number | undefined
   readonly problem?: LinkProblem | undefined
+  /** A temporary error since the last batch or heartbeat, which was written at `sinceMs`. */
+  readonly outage?: { readonly message: string; readonly sinceMs: number } | undefined
   /** With the problem `refused`: the offsets after the refused message. */
   readonly afterRefused?: readonly number[] | undefined
   /** The next batch begins at the oldest messages that are left. */
@@ -73,7 +77,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
-  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0 } = record
+  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, outage } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
     record.version === 1 &&
@@ -81,6 +85,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
     [offsets, deletionsFrom, afterRefused, [lag, copied, skipped, filtered]].every(isCounts) &&
     Array.isArray(seen) &&
     [seen[0], seen[1], behindSinceMs].every(Number.isFinite) &&
+    (outage === undefined || (typeof outage?.message === 'string' && Number.isFinite(outage.sinceMs))) &&
     (problem === undefined || (PROBLEM_KINDS.includes(problem?.kind) && typeof problem.message === 'string'))
   )
 }
@@ -88,8 +93,21 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
 /** Returns undefined for a removed link, and for a value that is not a record. */
 export function linkStatsOf(link: string, value: unknown, updatedMs: number, nowMs: number): LinkStats | undefined {
   if (!isLinkRecord(value) || value.isRemoved) return undefined
-  const { stream, into, problem, lag, copied, skipped, filtered, behindSinceMs } = value
-  const state = problem !== undefined ? 'stopped' : nowMs - updatedMs > STALLED_MS ? 'stalled' : 'running'
-  const lagMs = Math.max(0, nowMs - (behindSinceMs ?? (state === 'running' ? nowMs : updatedMs)))
-  return { link, stream, into, state, problem, lag, lagMs, copied, skipped, filtered, updatedAt: new Date(updatedMs) }
+  const { stream, into, problem, lag, copied, skipped, filtered, behindSinceMs, outage } = value
+  const progressMs = outage?.sinceMs ?? updatedMs
+  const state = problem !== undefined ? 'stopped' : nowMs - progressMs > STALLED_MS ? 'stalled' : 'running'
+  const lagMs = Math.max(0, nowMs - (behindSinceMs ?? (state === 'running' ? nowMs : progressMs)))
+  const lastError = state === 'stalled' ? outage?.message : undefined
+  const updatedAt = new Date(updatedMs)
+  return { link, stream, into, state, problem, lastError, lag, lagMs, copied, skipped, filtered, updatedAt }
+}
+
+/** Returns a line for each link that is not running, with the cause. */
+export function linkAlarmsOf(links: readonly LinkStats[]): string[] {
+  return links
+    .filter(({ state }) => state !== 'running')
+    .map(
+      ({ link, problem, lastError }) =>
+        `${link}: ${problem?.message ?? lastError ?? 'no runner has reported to this cluster'}`,
+    )
 }
