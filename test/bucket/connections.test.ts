@@ -50,6 +50,8 @@ it('AMQP consumers begin while the bucket fails, and get their messages when it 
   const { store, mesh, bodies, offloadAndFail } = await start()
   await offloadAndFail()
   const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh.node('n1').adapterPorts.amqp}`))
+  // If the node closes the connection, the pending call fails.
+  connection.on('error', () => {})
   const channel = await connection.createChannel()
   await channel.prefetch(100)
   const received: string[][] = []

@@ -45,6 +45,7 @@ it('A batch arrives once if the network loses its confirm', async () => {
   await append(a, LARGE)
   await cut
   await untilBodies(b, [LARGE])
+  expect(await b.client.admin.links()).toMatchObject([{ copied: 1 }])
   await append(a, 2)
   destination.proxy.break()
   destination.proxy.restore()
