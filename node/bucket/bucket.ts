@@ -12,7 +12,7 @@ import type {
   StoreCounts,
   TaskProgress,
 } from '../../wire/model/management/bucket.ts'
-import type { StreamSegment } from '../machine/index.ts'
+import type { OffloadedSegment, StreamSegment } from '../machine/index.ts'
 import type { StreamSegments } from '../streams/segments.ts'
 import { AccessMonitor } from './access.ts'
 import { type CheckOptions, checkBucket, confirmLoss } from './check.ts'
@@ -25,7 +25,7 @@ import { ObjectReader } from './reader.ts'
 import { asBucketError, BucketError, type ObjectStore } from './store.ts'
 import { Tasks } from './tasks.ts'
 import { OBJECTS_MAX, Uploader } from './uploader.ts'
-import { Verifier } from './verifier.ts'
+import { Verifier, verifyObject } from './verifier.ts'
 
 export interface NodeBucketOptions
   extends Omit<BucketContext, 'store' | 'uniqueName' | 'signal'>,
@@ -126,6 +126,13 @@ export class NodeBucket {
         throw error instanceof MeshError ? error : new MeshError('Precondition', asBucketError(error).message)
       }),
     )
+  }
+
+  /** Verifies an object of a checkpoint that is being installed. The machine may not know that bucket yet. */
+  verifyStaged(name: string, segment: OffloadedSegment): Promise<BucketError | undefined> {
+    const context = { ...this.#options, store: () => this.#storeOf(name) }
+    const isSuspect = segment.object.isLost || context.verifier.isDamaged(segment)
+    return verifyObject(context, segment, isSuspect ? 'full' : 'ends').then(() => undefined, asBucketError)
   }
 
   metrics(): BucketMetrics | undefined {

@@ -75,12 +75,15 @@ export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly group: number
+  /** Empty if the state has no bucket. */
+  readonly bucketName: string
   readonly #references: LiveEntrySet
   #state: State | undefined
 
   constructor({ state, group, references }: Restoration) {
     this.index = state.appliedIndex
     this.group = group
+    this.bucketName = state.bucket.name
     this.#state = state
     this.#references = references
   }
