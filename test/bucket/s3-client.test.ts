@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { text } from 'node:stream/consumers'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { S3Client } from '../../node/bucket/s3/client.ts'
 import { credentialSource } from '../../node/bucket/s3/credentials.ts'
@@ -73,9 +73,12 @@ it.each([
   })
 })
 
-it('backs off exponentially while it is throttled, and then gives up', async () => {
-  const { get, backoffs } = await scripted([error(503, 'SlowDown')])
-  await expect(get()).rejects.toThrow('503 SlowDown')
+it.each([
+  [503, 'SlowDown'],
+  [400, 'ThrottlingException'],
+])('backs off exponentially after %i %s, and then gives up', async (status, code) => {
+  const { get, backoffs } = await scripted([error(status, code)])
+  await expect(get()).rejects.toThrow(`${status} ${code}`)
   expect(backoffs).toEqual([400, 800, 1_600])
 })
 
@@ -102,6 +105,8 @@ it.each<[string, Reply]>([
   ['a short range', reply(206, 'cd', { 'Content-Range': 'bytes 2-3/9' })],
   ['another range', reply(206, 'abc', { 'Content-Range': 'bytes 0-2/9' })],
   ['the page of a proxy', reply(200, '<html>Log in</html>')],
+  ['the static page of a proxy', reply(200, '<html>Back soon</html>', { ETag: '"1"', 'Content-Type': 'text/html' })],
+  ['an error with an ETag', error(200, 'InternalError', '', { ETag: '"1"', 'Content-Type': 'application/xml' })],
 ])('repeats a read after %s', async (_, first) => {
   expect(await (await scripted([first, range])).get()).toBe('cde')
 })
@@ -220,6 +225,35 @@ it('reads the file of credentials again, and takes one profile', async () => {
     nowMs += 1_000
     expect(await source.get()).toEqual({ accessKeyId: id, secretAccessKey: 's=/' })
   }
+})
+
+it("signs with the keys that the AWS SDK finds, if the credentials are 'aws'", async () => {
+  const folder = realDiskFolder()
+  onTestFinished(() => {
+    vi.unstubAllEnvs()
+    rmSync(folder, { recursive: true })
+  })
+  // The SDK must find nothing of the machine that runs the test, and must ask no server.
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined)
+  vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true')
+  vi.stubEnv('AWS_CONFIG_FILE', path.join(folder, 'config'))
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', path.join(folder, 'credentials'))
+  writeFileSync(path.join(folder, 'credentials'), '[default]\naws_access_key_id=FILEID\naws_secret_access_key=dummy')
+  const { endpoint, requests } = await scripted([range, error(403, 'InvalidToken', '<Message>dummytoken</Message>')])
+  const get = () =>
+    new S3Client('acme', { ...basics, env: {}, options: { endpoint, credentials: 'aws' } }).get('k', 2, 3, signal)
+  await get()
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+  await expect(get()).rejects.toThrow('[redacted] (credentials from @aws-sdk/credential-provider-node)')
+  expect(
+    requests.map(({ headers }) => [
+      /Credential=(\w+)/.exec(headers.authorization!)![1],
+      headers['x-amz-security-token'],
+    ]),
+  ).toEqual([
+    ['FILEID', undefined],
+    ['DUMMYID', 'dummytoken'],
+  ])
 })
 
 it.each([

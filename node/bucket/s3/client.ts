@@ -78,8 +78,9 @@ function succeeded({ status, body }: HttpResponse): true | undefined {
 function rangeIn({ status, headers, body }: HttpResponse, position: number, length: number): Uint8Array | undefined {
   // The range begins after the end of the object.
   if (status === 416) return new Uint8Array(0)
-  // HTTP lets a server ignore the range. The ETag tells a whole object from the error page of a proxy.
-  const isWhole = status === 200 && headers.etag !== undefined && headers['content-length'] !== undefined
+  // HTTP lets a server ignore the range. ETag and type tell a whole object from the error page of a proxy.
+  const isDocument = /html|xml|json/i.test(headers['content-type'] ?? '')
+  const isWhole = status === 200 && !isDocument && headers.etag !== undefined && headers['content-length'] !== undefined
   if (isWhole && headers['content-range'] === undefined) return body.subarray(position, position + length)
   const [, first, total] = /^bytes (\d+)-\d+\/(\d+)$/.exec(headers['content-range'] ?? '') ?? []
   const isRight = Number(first) === position && body.length === Math.min(length, Number(total) - position)

@@ -151,7 +151,8 @@ export class Sender {
       this.#skewMs = skewMs
       return { text, backoffMs: 0 }
     }
-    if (status === 429 || code === 'SlowDown') return { text, backoffMs: THROTTLED_BACKOFF_MS }
+    // KMS, which may encrypt the bucket, throttles with the status 400.
+    if (status === 429 || /SlowDown|Throttl/.test(code)) return { text, backoffMs: THROTTLED_BACKOFF_MS }
     const isTemporary = TEMPORARY_STATUS.includes(status) || TEMPORARY_CODES.test(code) || (status < 300 && code === '')
     // A 404 without this code may come from a missing bucket, or from a proxy.
     return { text, isMissing: code === 'NoSuchKey', backoffMs: isTemporary ? BACKOFF_MS : undefined }
