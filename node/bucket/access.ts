@@ -37,6 +37,13 @@ export async function readTestObject(
   if (Buffer.from(read).toString() !== key) throw new BucketError(`${bucketUrlOf(address)} has changed a test object`)
 }
 
+/** Rejects unless the store reports a missing object as missing. Otherwise no node would replace a deleted object. */
+export async function testMissingObject(context: BucketContext, address: BucketAddress): Promise<void> {
+  const error = await readTestObject(context, address, context.uniqueName()).catch(asBucketError)
+  if (error && !error.isDamage)
+    throw new BucketError(`a missing object is not reported as missing, which needs s3:ListBucket (${error.message})`)
+}
+
 function testKey({ prefix }: BucketAddress, id: string): string {
   return `${prefix}access-test.${id}`
 }

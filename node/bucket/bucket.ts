@@ -86,7 +86,12 @@ export class NodeBucket {
     this.#options = options
     this.reader = new ObjectReader({ ...options, onError: (segment, error) => verifier.report(segment, error) })
     this.members = new BucketMembers({ ...options, report: () => this.#report() })
-    this.#uploader = new Uploader({ ...options, followers, hasAccess: () => this.#access?.problem === undefined })
+    this.#uploader = new Uploader({
+      ...options,
+      followers,
+      members: this.members,
+      hasAccess: () => this.#access?.problem === undefined,
+    })
     this.#evictor = new Evictor(options)
     this.#deleter = new Deleter(options)
     this.#tasks = new Tasks(given.clock)
@@ -104,6 +109,7 @@ export class NodeBucket {
     this.#access ??= this.#start()
     this.#run(this.#access)
     this.#run(this.#evictor)
+    this.#run(this.#options.verifier)
     // A node that lags would upload segments that are offloaded already.
     if (leader() === undefined) return
     this.#run(this.#uploader)
@@ -168,8 +174,8 @@ export class NodeBucket {
     return { ...(problem !== undefined && { problem }), localBytes: this.#evictor.localBytes, damaged }
   }
 
-  get #workers(): readonly (Uploader | Evictor | Deleter)[] {
-    return [this.#uploader, this.#evictor, this.#deleter]
+  get #workers(): readonly (Uploader | Evictor | Deleter | Verifier)[] {
+    return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier]
   }
 
   #start(): AccessMonitor {

@@ -1,9 +1,9 @@
 /** Asks all members about their access to a bucket, and answers when another member asks. */
 import { MeshError } from '../../wire/errors.ts'
-import { type BucketMember, bucketProblem, parseBucketUrl } from '../../wire/model/management/bucket.ts'
+import { type BucketMember, bucketProblem, bucketUrlOf, parseBucketUrl } from '../../wire/model/management/bucket.ts'
 import type { BucketAnswer, BucketQuery } from '../peers/fetch-codec.ts'
 import type { PageStoreOptions } from '../streams/page-store.ts'
-import { readTestObject, testAccess } from './access.ts'
+import { readTestObject, testAccess, testMissingObject } from './access.ts'
 import type { BucketContext } from './context.ts'
 import { asBucketError, BucketError } from './store.ts'
 import { Tasks } from './tasks.ts'
@@ -40,21 +40,37 @@ export class BucketMembers {
    * object, which proves that their endpoints lead to the same store.
    */
   async test(url: string): Promise<void> {
+    const problems = await this.#testAll(url)
+    if (problems.size > 0) throw new MeshError('Precondition', [...problems.values()].join('; '))
+  }
+
+  /**
+   * Rejects with BucketError unless a majority of the members reach the same store as this node. A node with a wrong
+   * endpoint finds every object missing. If it replaced them, the leader would delete the intact ones.
+   */
+  async confirmStore(): Promise<void> {
+    const { machine, others, own } = this.#options
+    const members = others().length + 1
+    const problems = await this.#testAll(bucketUrlOf(machine.bucket.current!))
+    if (!problems.has(own) && problems.size < members / 2) return
+    const what = 'this node replaces no object until a majority of the members reach its store'
+    throw new BucketError(`${what}: ${[...problems.values()].join('; ')}`)
+  }
+
+  /** Returns the problem of each member that fails the test. */
+  async #testAll(url: string): Promise<Map<string, string>> {
     const { own, uniqueName } = this.#options
     const [address, testId] = [parseBucketUrl(url), uniqueName()]
     if (address === undefined) throw new MeshError('Validation', bucketProblem(url)!)
     let others: BucketMember[] = []
     const problem = await this.#problemOf(url, 2 * TEST_MS, (context) =>
       testAccess(context, address, testId, async () => {
+        await testMissingObject(context, address)
         others = await this.#askOthers({ what: 'bucket', url, testId })
       }),
     )
     const failed = [{ node: own, problem }, ...others].filter((each) => each.problem !== undefined)
-    if (failed.length === 0) return
-    throw new MeshError(
-      'Precondition',
-      failed.map((each) => `${each.node} cannot use ${url}: ${each.problem}`).join('; '),
-    )
+    return new Map(failed.map((each) => [each.node, `${each.node} cannot use ${url}: ${each.problem}`]))
   }
 
   async answer({ url, testId }: BucketQuery): Promise<BucketAnswer> {
@@ -62,9 +78,10 @@ export class BucketMembers {
     if (address === undefined) return { what: 'bucket', isDone: true, report: this.#options.report() }
     const test = async (context: BucketContext) => {
       await testAccess(context, address, context.uniqueName())
+      await testMissingObject(context, address)
       await readTestObject(context, address, testId).catch((error: unknown) => {
         throw asBucketError(error).isDamage
-          ? new BucketError("its endpoint leads to another store than the other members'")
+          ? new BucketError('its endpoint leads to another store than that of the member that asks')
           : error
       })
     }

@@ -9,6 +9,7 @@ import { crc32 } from '../base/checksum.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import { Failures } from './failures.ts'
+import type { BucketMembers } from './members.ts'
 import { asBucketError } from './store.ts'
 import { type UploadOptions, upload } from './upload.ts'
 import type { Verifier } from './verifier.ts'
@@ -29,6 +30,7 @@ export interface UploaderOptions extends UploadOptions {
   readonly isLocal: (segment: StreamSegment) => boolean
   /** Whether this node's last test of the bucket has succeeded. */
   readonly hasAccess: () => boolean
+  readonly members: Pick<BucketMembers, 'confirmStore'>
   readonly verifier: Verifier
 }
 
@@ -119,13 +121,15 @@ export class Uploader {
   }
 
   async #run(segment: StreamSegment): Promise<void> {
-    const { verifier } = this.#options
+    const { members, verifier } = this.#options
     if (!isOffloaded(segment)) return await upload(this.#options, segment, 'write')
     if (verifier.isDamaged(segment)) {
       // The store may have been wrong, or an operator may have put the object back.
       const error = await verifier.verify(segment, 'full')
-      if (error?.isDamage) await upload(this.#options, segment, 'write')
-      else if (error !== undefined) throw error
+      if (error === undefined) return
+      if (!error.isDamage) throw error
+      await members.confirmStore()
+      await upload(this.#options, segment, 'write')
     } else if (this.#options.machine.bucket.current!.isBorrowed(segment.object)) {
       await upload(this.#options, segment, 'copy').catch(async (error: unknown) => {
         if (asBucketError(error).isDamage) await verifier.verify(segment, 'full')

@@ -6,6 +6,7 @@ import { pause } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment } from '../machine/index.ts'
 import type { BucketContext } from './context.ts'
+import { Failures } from './failures.ts'
 import { blocksOf, ObjectTable, tableBytesOf } from './object-format.ts'
 import { asBucketError, type BucketError } from './store.ts'
 
@@ -13,6 +14,8 @@ const REQUEST_BLOCKS = 32
 export const FIRST_PASS_MS = 600_000
 const PASS_INTERVAL_MS = 86_400_000
 const OBJECT_PAUSE_MS = 100
+/** So many unreadable objects are tried again before the next pass. A few suffice to keep the alarm raised. */
+const UNREADABLE_MAX = 16
 
 /** `ends` reads the table and the last block, which finds a missing, replaced or truncated object. */
 export type Extent = 'ends' | 'full'
@@ -37,12 +40,16 @@ export async function verifyObject(
 }
 
 export class Verifier {
+  readonly failures: Failures
   readonly #context: BucketContext
   /** The segment of each damaged object, by the object's key. */
   readonly #damaged = new Map<string, OffloadedSegment>()
+  /** The same for objects that the store has refused to the daily pass, for example because they are archived. */
+  readonly #unreadable = new Map<string, OffloadedSegment>()
 
   constructor(context: BucketContext) {
     this.#context = context
+    this.failures = new Failures(context, 'an object in the bucket cannot be read')
   }
 
   /** The present rows of the segments with damaged objects, including those whose loss was accepted. */
@@ -83,6 +90,22 @@ export class Verifier {
     return error
   }
 
+  /** Tries the unreadable objects again. */
+  async check(): Promise<void> {
+    for (const [key, segment] of this.#unreadable) if (this.failures.mayTry(key)) await this.#visit(segment)
+    this.failures.keep((key) => this.#unreadable.has(key))
+  }
+
+  async #visit(listed: OffloadedSegment): Promise<void> {
+    const [segment, { key }] = [this.current(listed), listed.object]
+    const error = segment === undefined || this.isDamaged(segment) ? undefined : await this.verify(segment, 'ends')
+    if (error === undefined || error.isDamage) this.#unreadable.delete(key)
+    else if (this.#unreadable.has(key) || this.#unreadable.size < UNREADABLE_MAX) {
+      this.#unreadable.set(key, listed)
+      this.failures.add(key, error)
+    }
+  }
+
   /** Verifies each object once a day. `start` is random, so that a node that restarts often still covers all. */
   async runPasses(start: number): Promise<void> {
     const { clock, machine, signal } = this.#context
@@ -90,8 +113,7 @@ export class Verifier {
     while (!signal.aborted) {
       const [segments, nextMs] = [machine.bucket.offloaded(), clock.now() + PASS_INTERVAL_MS]
       for (let i = 0; i < segments.length && !signal.aborted; i++) {
-        const segment = this.current(segments[(Math.floor(start * segments.length) + i) % segments.length]!)
-        if (segment !== undefined && !this.isDamaged(segment)) await this.verify(segment, 'ends')
+        await this.#visit(segments[(Math.floor(start * segments.length) + i) % segments.length]!)
         await pause(clock, OBJECT_PAUSE_MS, signal)
       }
       await pause(clock, Math.max(FIRST_PASS_MS, nextMs - clock.now()), signal)

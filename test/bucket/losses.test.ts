@@ -5,7 +5,7 @@ import { FIRST_PASS_MS } from '../../node/bucket/verifier.ts'
 import { type Cluster, corruptPage, namesOn } from '../streams/support/cluster.ts'
 import { holdSegmentWrites } from '../streams/support/held-writes.ts'
 import { hasAllRuns } from '../support/property.ts'
-import { bucketCluster, DELETE_AFTER_MS, warningsOf } from './simulated.ts'
+import { bucketCluster, DELETE_AFTER_MS, SimulatedBucket, warningsOf } from './simulated.ts'
 
 const PLENTY = 2 ** 30
 
@@ -159,6 +159,17 @@ describe('an object that somebody has deleted', () => {
     expect(store.segmentKeys).toEqual(liveKeys())
   })
 
+  it('or archived raises an alarm, although the store only denies the access', async () => {
+    const { cluster, store, evicted } = await bucketCluster({ nodes: 1 })
+    await cluster.append(7)
+    await evicted()
+    store.fault = ({ key }) => key.includes('.seg') && 'down'
+    await cluster.pass(FIRST_PASS_MS + 10_000)
+    expect(warningsOf(cluster.leader)).toContain('bucket fails')
+    store.fault = () => false
+    await cluster.until(() => warningsOf(cluster.leader) === '')
+  })
+
   it('is not given up while another member has a copy', async () => {
     const { cluster, store, evicted, liveKeys, restartWith } = await bucketCluster()
     const [keeper, ...others] = cluster.nodes
@@ -206,6 +217,22 @@ describe('an object is deleted', () => {
     expect(await check(UPLOAD_MS_MAX, true)).toEqual([2, 1])
     expect(await check(3 * UPLOAD_MS_MAX, true)).toEqual([1, 1])
     expect([...store.objects.keys()]).toEqual(kept)
+  })
+
+  it('on the word of no member whose endpoint leads to another store', async () => {
+    const { cluster, store, admin, evicted, liveKeys, restartWith } = await bucketCluster()
+    const node = cluster.followers[0]!
+    await restartWith(PLENTY, [node])
+    await cluster.append(7)
+    await evicted(cluster.nodes.filter((each) => each !== node))
+    const [keys, other] = [liveKeys(), new SimulatedBucket()]
+    node.crash()
+    node.bucket = { open: (clock) => other.open(node.id, clock), localBytes: 0 }
+    await cluster.restart()
+    await cluster.pass(4 * DELETE_AFTER_MS)
+    expect([store.segmentKeys, liveKeys()]).toEqual([keys, keys])
+    const { members } = (await cluster.run(admin.bucketStatus()))!
+    expect(members.find((each) => each.node === node.id)!.problem).toContain('another store')
   })
 
   it('by no node with an old state', async () => {

@@ -84,12 +84,15 @@ it('after a prefetch, the read of a record of many blocks does not wait', async 
   expect('ranges' in read && Buffer.from(read.ranges[0]!.messages![0]!).includes(body)).toBe(true)
 })
 
-it('a bucket is refused if a member is down, cannot delete, or reaches another store', async () => {
+it('a bucket is refused if a member is down, cannot delete or list, or reaches another store', async () => {
   const { cluster, store, bucket } = await bucketCluster()
   const [node, { admin }] = [cluster.followers[0]!, await cluster.connect([cluster.leader])]
   const set = () => cluster.run(admin.setBucket('s3://acme/other'))
   store.fault = (call) => call.node === node.id && call.method === 'delete' && 'down'
   await expect(set()).rejects.toThrow(`${node.id} cannot use s3://acme/other`)
+  store.fault = ({ method, key }) => method === 'get' && !store.objects.has(key) && 'down'
+  await expect(set()).rejects.toThrow('s3:ListBucket')
+  store.fault = () => false
   node.crash()
   await expect(set()).rejects.toThrow('does not answer')
   node.bucket = { open: (clock) => new SimulatedBucket().open(node.id, clock), localBytes: 0 }
