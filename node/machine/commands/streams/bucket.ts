@@ -4,7 +4,7 @@ import { segmentNameIn } from '../../base/segment.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import { locateSegment } from '../../lifecycle/offloading.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { State } from '../../state/state.ts'
+import type { State, Stream } from '../../state/state.ts'
 import { type Command, invalid, precondition } from '../result.ts'
 
 export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs }) => {
@@ -33,19 +33,19 @@ export const acceptObjectLoss: Command = (context, _session, { key }) => {
   return undefined
 }
 
-/** Whether the command turns offloading on. Earlier machine versions ignore the field. */
-export function wantsOffload({ rules }: State, { offload }: Fields): boolean {
-  return rules.hasBucket && offload === true
-}
-
-/** Returns why a stream that has these properties after a command cannot offload its segments. */
-export function offloadRejection(
-  { bucket }: State,
-  name: string,
-  { isCompacted, hasKeys }: { readonly isCompacted: boolean; readonly hasKeys: boolean },
-): Rejection | undefined {
+/**
+ * Returns whether a stream offloads its segments after a command that leaves it with these properties, or why it cannot.
+ * Earlier machine versions ignore the field `offload`.
+ */
+export function offloadAfter(
+  { bucket, rules }: State,
+  known: Stream | undefined,
+  { offload }: Fields,
+  { name, isCompacted, maxKeys }: { readonly name: string; readonly isCompacted: boolean; readonly maxKeys: number },
+): boolean | Rejection {
+  if (!known?.offload && !(rules.hasBucket && offload === true)) return false
   if (isCompacted) return precondition(`'${name}' cannot be both compacted and offloaded`)
-  if (hasKeys) return precondition(`'${name}' cannot both keep its keys and be offloaded`)
-  if (bucket.name !== '') return undefined
+  if (maxKeys > 0) return precondition(`'${name}' cannot both keep its keys and be offloaded`)
+  if (bucket.name !== '') return true
   return precondition(`'${name}' cannot be offloaded, since the cluster has no bucket: see meshmq bucket set`)
 }

@@ -30,7 +30,7 @@ import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDe
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
 import { deletionRejection } from '../settings.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
-import { offloadRejection, wantsOffload } from './bucket.ts'
+import { offloadAfter } from './bucket.ts'
 import { applyKeyLimits, keyLimitsOf, reservedBy } from './keys.ts'
 import { lockOutByCompaction, lockOutByPartitions } from './readers.ts'
 
@@ -66,9 +66,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const keyLimits = keyLimitsOf(state, known, fields)
   if ('code' in keyLimits) return keyLimits
   const isCompacted = known === undefined ? fields.compacted === true : known.kind === 'compacted'
-  const offloads = known?.offload || wantsOffload(state, fields)
-  const unfit = offloads && offloadRejection(state, name, { isCompacted, hasKeys: keyLimits.maxKeys > 0 })
-  if (unfit) return unfit
+  const offloads = offloadAfter(state, known, fields, { name, isCompacted, maxKeys: keyLimits.maxKeys })
+  if (typeof offloads !== 'boolean') return offloads
   const morePartitions = Math.max(0, partitions - (known?.partitions.length ?? 0))
   const most = clusterLimit(state, 'partitions')
   if (morePartitions > 0 && partitionCount(state) + morePartitions > most) {
@@ -173,9 +172,8 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   if (isCompacted && (fields.retention as RetentionLimits).count !== undefined) return noCount(name)
   if (stream.offload && fields.offload === false)
     return precondition(`the offloading of '${name}' cannot be turned off`)
-  const offloads = stream.offload || wantsOffload(context.state, fields)
-  const unfit = offloads && offloadRejection(context.state, name, { isCompacted, hasKeys: stream.maxKeys > 0 })
-  if (unfit) return unfit
+  const offloads = offloadAfter(context.state, stream, fields, { name, isCompacted, maxKeys: stream.maxKeys })
+  if (typeof offloads !== 'boolean') return offloads
   if (isCompacted !== (stream.kind === 'compacted')) {
     const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
     const refusal = lockOut ?? kindChangeRejection(context.state, stream)
