@@ -137,16 +137,28 @@ export const streamSections = {
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          const { key: objectKey = '', bytes: objectBytes = 0, isLost = false } = segment.object ?? {}
+          // No entry is applied during the capture, and spreads would make it several times as long.
           return {
-            expansionBytes: 0,
-            growthBytes: 0,
-            messages: Number.POSITIVE_INFINITY,
-            objectKey,
-            objectBytes,
-            isLost,
-            ...segment,
-            ...at,
+            stream: at.stream,
+            partition: at.partition,
+            name: segment.name,
+            epoch: segment.epoch,
+            index: segment.index,
+            first: segment.first,
+            next: segment.next,
+            pages: segment.pages,
+            bytes: segment.bytes,
+            firstMs: segment.firstMs,
+            lastMs: segment.lastMs,
+            firstWallMs: segment.firstWallMs,
+            lastWallMs: segment.lastWallMs,
+            timestampMs: segment.timestampMs,
+            expansionBytes: segment.expansionBytes ?? 0,
+            messages: segment.messages ?? Number.POSITIVE_INFINITY,
+            growthBytes: segment.growthBytes ?? 0,
+            objectKey: segment.object?.key ?? '',
+            objectBytes: segment.object?.bytes ?? 0,
+            isLost: segment.object?.isLost ?? false,
           }
         }),
       ),
