@@ -91,11 +91,13 @@ export class StreamsView extends View {
   /** All streams, in the order in which they were made. */
   readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
   /** The segments of all streams. */
-  readonly segments = this.query(({ streams }) => {
-    // There may be 200,000 segments, and `flatMap` is several times slower than these loops.
-    const all: StreamSegment[] = []
+  readonly segments = this.query(({ streams, streamTotals }) => {
+    // There may be 200,000 segments. `flatMap` and an array that grows are several times slower.
+    const all = new Array<StreamSegment>(streamTotals.segments)
+    let count = 0
     for (const { partitions } of streams.values())
-      for (const { segments } of partitions) for (const segment of segments) all.push(segment)
+      for (const { segments } of partitions) for (let i = 0; i < segments.length; i++) all[count++] = segments[i]!
+    all.length = count
     return all
   })
 
