@@ -37,11 +37,20 @@ export async function readTestObject(
   if (Buffer.from(read).toString() !== key) throw new BucketError(`${bucketUrlOf(address)} has changed a test object`)
 }
 
-/** Rejects unless the store reports a missing object as missing. Otherwise no node would replace a deleted object. */
-export async function testMissingObject(context: BucketContext, address: BucketAddress): Promise<void> {
+/**
+ * Rejects unless the store reports a missing object as missing, without which no node would replace a deleted object.
+ * It must also list the bucket, which fails if the endpoint has the bucket's name, although other requests succeed.
+ */
+export async function testListing(context: BucketContext, address: BucketAddress): Promise<void> {
   const error = await readTestObject(context, address, context.uniqueName()).catch(asBucketError)
   if (error && !error.isDamage)
     throw new BucketError(`a missing object is not reported as missing, which needs s3:ListBucket (${error.message})`)
+  try {
+    for await (const _ of context.store(address.name).list(testKey(address, ''), context.signal)) break
+  } catch (failure) {
+    const hint = "which needs s3:ListBucket and an endpoint without the bucket's name"
+    throw new BucketError(`the bucket cannot be listed, ${hint} (${asBucketError(failure).message})`)
+  }
 }
 
 function testKey({ prefix }: BucketAddress, id: string): string {

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { type BucketMember, bucketProblem, bucketUrlOf, parseBucketUrl } from '../../wire/model/management/bucket.ts'
 import type { BucketAnswer, BucketQuery } from '../peers/fetch-codec.ts'
 import type { PageStoreOptions } from '../streams/page-store.ts'
-import { readTestObject, testAccess, testMissingObject } from './access.ts'
+import { readTestObject, testAccess, testListing } from './access.ts'
 import type { BucketContext } from './context.ts'
 import { asBucketError, BucketError } from './store.ts'
 import { Tasks } from './tasks.ts'
@@ -65,7 +65,7 @@ export class BucketMembers {
     let others: BucketMember[] = []
     const problem = await this.#problemOf(url, 2 * TEST_MS, (context) =>
       testAccess(context, address, testId, async () => {
-        await testMissingObject(context, address)
+        await testListing(context, address)
         others = await this.#askOthers({ what: 'bucket', url, testId })
       }),
     )
@@ -78,7 +78,7 @@ export class BucketMembers {
     if (address === undefined) return { what: 'bucket', isDone: true, report: this.#options.report() }
     const test = async (context: BucketContext) => {
       await testAccess(context, address, context.uniqueName())
-      await testMissingObject(context, address)
+      await testListing(context, address)
       await readTestObject(context, address, testId).catch((error: unknown) => {
         throw asBucketError(error).isDamage
           ? new BucketError('its endpoint leads to another store than that of the member that asks')

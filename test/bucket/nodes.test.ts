@@ -63,7 +63,7 @@ it('a leader without access blocks no deletion', async () => {
   await cluster.append(7)
   await uploaded()
   await cluster.run(cluster.client.stream('s').delete())
-  await cluster.pass(DELETE_AFTER_MS + OVERDUE_MS)
+  await cluster.pass(DELETE_AFTER_MS + OVERDUE_MS + 1_000)
   expect(store.segmentKeys).toHaveLength(1)
   // The other members learn the time from the next entry.
   await cluster.run(cluster.client.queue('q').declare())
@@ -92,6 +92,8 @@ it('a bucket is refused if a member is down, cannot delete or list, or reaches a
   await expect(set()).rejects.toThrow(`${node.id} cannot use s3://acme/other`)
   store.fault = ({ method, key }) => method === 'get' && !store.objects.has(key) && 'down'
   await expect(set()).rejects.toThrow('s3:ListBucket')
+  store.fault = (call) => call.node === node.id && call.method === 'list' && 'missing'
+  await expect(set()).rejects.toThrow("an endpoint without the bucket's name")
   store.fault = () => false
   node.crash()
   await expect(set()).rejects.toThrow('does not answer')
