@@ -1,6 +1,7 @@
 /** The operator's checks: compares the bucket with the replicated state, and confirms that an object is really lost. */
 import { MeshError } from '../../wire/errors.ts'
 import type { BucketCheck, BucketFault, BucketTask } from '../../wire/model/management/bucket.ts'
+import { pause } from '../base/clock.ts'
 import { isOffloaded, segmentNameIn } from '../machine/index.ts'
 import { testAccess } from './access.ts'
 import { forEachAtOnce } from './context.ts'
@@ -10,6 +11,7 @@ import type { Verifier } from './verifier.ts'
 
 const REQUESTS_MAX = 8
 const FAULTS_MAX = 1_000
+const RELEASE_POLL_MS = 20
 
 export interface CheckOptions extends UploadOptions {
   readonly verifier: Verifier
@@ -42,13 +44,19 @@ async function checkOrphans(
   options: CheckOptions,
   deletes: boolean,
 ): Promise<Pick<BucketCheck, 'orphans' | 'orphanBytes' | 'deletedOrphans'>> {
-  const { catchUp, machine, signal } = options
+  const { catchUp, clock, machine, signal } = options
   const [{ folder, path }, store] = [machine.bucket.current!, options.store()]
   const counts = { orphans: 0, orphanBytes: 0, deletedOrphans: 0 }
   if (folder === '') return counts
   for await (const page of store.list(path, signal)) {
     // The state must be newer than the listing. Otherwise a live object could look like an orphan.
     await catchUp()
+    // So could the object of a removed segment that has not reached the deletion list yet.
+    while (machine.bucket.current!.isReleasing) {
+      await pause(clock, RELEASE_POLL_MS, signal)
+      if (signal.aborted) throw new MeshError('Connection', 'the node stops')
+      await catchUp()
+    }
     const { deletions, deleteAfterMs } = machine.bucket.current!
     const segmentOf = ({ key }: ListedObject) => machine.bucket.segment(segmentNameIn(key)!)
     const orphans = page

@@ -95,6 +95,7 @@ export class Machine {
     const context = new ApplyContext(state, index)
     context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
+    state.bucket.continueRelease()
     continueWork(context)
     runDueTimers(context)
     releaseBeforePublishes(context)
@@ -183,7 +184,7 @@ export class Machine {
    */
   nextTimerMs(): number | undefined {
     const { work, dirtyQueues, timers, waits, timeMs } = this.#state
-    if (work.size > 0 || dirtyQueues.size > 0) return timeMs
+    if (work.size > 0 || dirtyQueues.size > 0 || this.#state.bucket.isReleasing) return timeMs
     const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }

@@ -219,6 +219,18 @@ describe('an object is deleted', () => {
     expect([...store.objects.keys()]).toEqual(kept)
   })
 
+  it('as an orphan at no step of the deletion of its stream', async () => {
+    const { cluster, store, uploaded, bucket } = await bucketCluster({ nodes: 1 })
+    await cluster.append(7)
+    await uploaded()
+    Object.assign(store, { ageMs: 3 * UPLOAD_MS_MAX, latencyMs: 0 })
+    const deletion = cluster.client.stream('s').delete()
+    await cluster.until(() => bucket().current!.isReleasing)
+    const sweep = cluster.leader.core!.bucket.runTask('1', { kind: 'check', deleteOrphans: true, full: false })
+    await cluster.run(deletion)
+    expect([(await cluster.run(sweep)).isDone, store.segmentKeys.length]).toEqual([true, 1])
+  })
+
   it('on the word of no member whose endpoint leads to another store', async () => {
     const { cluster, store, admin, evicted, liveKeys, restartWith } = await bucketCluster()
     const node = cluster.followers[0]!

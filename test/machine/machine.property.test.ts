@@ -10,7 +10,7 @@ import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
 import { REDIS_SECTIONS, withRedis } from './redis/all-sections.ts'
-import { SHARING_SECTIONS, withSharing } from './streams/all-sections.ts'
+import { SHARING_SECTIONS, withReleasedSegment, withSharing } from './streams/all-sections.ts'
 import { applyToBoth, applyWithFewComparisons } from './support/beside-model.ts'
 import { expectStreamReferences } from './support/streams.ts'
 
@@ -25,7 +25,7 @@ const OVERLOADS_PER_BATCH_MAX = 3
 const REFERENCES_EVERY = 16
 
 const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...REDIS_SECTIONS, ...SHARING_SECTIONS]
-const withAdapters = (restart: Restart) => withRedis(withProducers(withSharing(restart)))
+const withAdapters = (restart: Restart) => withReleasedSegment(withRedis(withProducers(withSharing(restart))))
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {

@@ -76,7 +76,11 @@ it('every protocol reads an evicted stream, and a second restore outlives the or
   expect(readFileSync(file, 'latin1')).not.toMatch(/dummy/)
   const deleteStream = async (owner: Client) => {
     await owner.stream('s').delete()
-    await eventually(async () => (await owner.admin.bucketStatus())!.deletions === 0, { pollMs: 100 })
+    const isEmpty = async () => {
+      const { objects, deletions } = (await owner.admin.bucketStatus())!
+      return objects + deletions === 0
+    }
+    await eventually(isEmpty, { pollMs: 100 })
   }
   const copy = closeAfterTest(await TestMesh.prepare(options, 1))
   const restore = async () => {

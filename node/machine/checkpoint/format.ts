@@ -100,6 +100,7 @@ export const Section = {
   retentionGrace: 192,
   bucket: 225,
   objectDeletions: 226,
+  releasedSegments: 227,
   segments: 79,
   streamRanges: 77,
   /** What the messages of partitions count toward the quota `diskBytes`. */

@@ -25,13 +25,11 @@ export function locateSegment({ offloadingStreams }: State, name: string): Locat
   return segment?.name === name ? { stream: stream!, number, partition: partition!, segment } : undefined
 }
 
-/** Moves the objects of a deleted stream to the deletion list. */
+/** Releases the objects of a deleted stream, which the following entries move to the deletion list. */
 export function releaseObjects(state: State, stream: Stream): void {
   if (!state.offloadingStreams.delete(stream.id)) return
-  for (const { segments } of stream.partitions) {
-    for (const segment of segments) state.bucket.release(segment)
-    state.walked += segments.length
-  }
+  for (const { segments, offloadedPages } of stream.partitions)
+    if (offloadedPages > 0) state.bucket.release(segments.slice())
 }
 
 /** Makes all segments local, for the restore of a backup that has their pages. */

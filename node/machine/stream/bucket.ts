@@ -5,6 +5,11 @@
 import { DELETE_AFTER_MS } from '../../../wire/model/management/bucket.ts'
 import type { SegmentObject, StreamSegment } from '../base/segment.ts'
 
+/** The most released segments that one log entry handles. */
+export const RELEASES_MAX = 1_024
+
+type ReleasedSegment = Pick<StreamSegment, 'object'>
+
 export interface Deletion {
   readonly key: string
   readonly bytes: number
@@ -23,6 +28,11 @@ export class BucketState {
   keepUntilMs = 0
   /** By key, in the order of their due times. */
   readonly deletions = new Map<string, Deletion>()
+  /**
+   * A stack of the segments that have left the state, in non-empty parts. Their objects count in the totals as live
+   * ones, until the following entries move them to `deletions`.
+   */
+  readonly released: ReleasedSegment[][] = []
   readonly totals = { objects: 0, objectBytes: 0, deletionBytes: 0, borrowed: 0, lost: 0 }
   readonly #clock: { readonly timeMs: number }
 
@@ -52,15 +62,30 @@ export class BucketState {
     if (this.isBorrowed(object)) totals.borrowed += change
   }
 
-  /** Call it when the segment has left the state. */
-  release({ object }: StreamSegment): void {
-    if (object === undefined) return
-    this.count(object, -1)
-    this.deleteLater(object)
+  /** Call it when the segments have left the state. It takes ownership of the array, which must not be empty. */
+  release(segments: ReleasedSegment[]): void {
+    this.released.push(segments)
+  }
+
+  /** While this is true, the cluster has objects that are neither in a segment nor in the deletion list. */
+  get isReleasing(): boolean {
+    return this.released.length > 0
+  }
+
+  /** Moves the objects of some released segments to the deletion list. */
+  continueRelease(most = RELEASES_MAX): void {
+    for (let i = 0; i < most && this.isReleasing; i++) {
+      const part = this.released.at(-1)!
+      const { object } = part.pop()!
+      if (part.length === 0) this.released.pop()
+      if (object === undefined) continue
+      this.count(object, -1)
+      this.deleteLater(object)
+    }
   }
 
   deleteLater({ key, bytes }: SegmentObject): void {
-    if (!this.owns(key)) return
+    if (!this.owns(key) || this.deletions.has(key)) return
     this.addDeletion({ key, bytes, dueMs: Math.max(this.#clock.timeMs + this.deleteAfterMs, this.keepUntilMs) })
   }
 
@@ -77,6 +102,7 @@ export class BucketState {
   /** Leaves the folder and its deletions to the cluster that was backed up. All objects are borrowed from now on. */
   leaveFolder(): void {
     const { totals } = this
+    this.continueRelease(Number.POSITIVE_INFINITY)
     this.folder = ''
     this.deletions.clear()
     totals.deletionBytes = 0

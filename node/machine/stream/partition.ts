@@ -525,11 +525,12 @@ export class Partition {
     this.#first = first
     const passed = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next <= first)
     if (passed > 0) {
-      for (const segment of this.#segments.splice(0, passed)) {
+      const [removed, offloadedPages] = [this.#segments.splice(0, passed), this.#offloadedPages]
+      for (const segment of removed) {
         this.#count(segment, -1)
-        this.#bucket?.release(segment)
         if (isPlaceholder(segment)) this.unmigrated = undefined
       }
+      if (this.#offloadedPages < offloadedPages) this.#bucket!.release(removed)
     }
     this.#dropRangesBelow(first)
     this.forgetAborted(first)

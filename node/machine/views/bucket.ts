@@ -6,7 +6,16 @@ import type { BucketState } from '../stream/bucket.ts'
 import type { Partition } from '../stream/partition.ts'
 import { View } from './view.ts'
 
-type Readable = 'name' | 'prefix' | 'folder' | 'path' | 'deleteAfterMs' | 'deletions' | 'totals' | 'isBorrowed'
+type Readable =
+  | 'name'
+  | 'prefix'
+  | 'folder'
+  | 'path'
+  | 'deleteAfterMs'
+  | 'deletions'
+  | 'totals'
+  | 'isBorrowed'
+  | 'isReleasing'
 
 export class BucketView extends View {
   /** The present row of the segment with this name, if its stream has `offload`. */

@@ -82,7 +82,7 @@ export function overload({ chunks }: Restart): Restart {
     ...cancels,
     { kind: 'node', command: { type: 'attach', nonce: 2, session, connection: 2, held, ...BOOT } },
     ...consume(QUEUES[1]!),
-    ...(slow.length > 0 ? [control(policy)] : []),
+    ...(slow.length > 0 ? [control({ type: 'deleteStream', stream: 'cold' }), control(policy)] : []),
   )
 
   const { machine: restarted, ...read } = restart(bytesOf(machine.checkpoint()))

@@ -22,6 +22,7 @@ export const SHARING_SECTIONS = [
   Section.partitionWriters,
   Section.bucket,
   Section.objectDeletions,
+  Section.releasedSegments,
   Section.gapBlocks,
 ]
 
@@ -110,6 +111,29 @@ export function withSharing(checkpoint: Restart): Restart {
     apply({ kind: 'control', ...stamp, sequence: commands.length + 7, command })
     clean({ type: 'indexGaps', first: 0, lengths: [1] })
   }
+  const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
+  return read
+}
+
+/**
+ * Adds the stream `cold` with two objects in the bucket of `withSharing`, and trims one. Its segment stays released only
+ * until the next entry, so `overload` deletes the stream.
+ */
+export function withReleasedSegment(checkpoint: Restart): Restart {
+  if (checkpoint.version < 6) return checkpoint
+  const { machine } = restart(checkpoint.chunks)
+  const apply = (frame: TestFrame) =>
+    machine.apply(machine.appliedIndex + 1, 1, entryOf(machine.timeMs, [encodeFrame(frame)]))
+  apply(opening(11))
+  const [session, stream] = [generateId(machine.appliedIndex, 0), 'cold']
+  const stamp = { session, epoch: session, seen: 0 }
+  const command = { type: 'declareStream', stream, retention: {}, segmentBytes: 16_384, offload: true } as const
+  apply({ kind: 'control', ...stamp, sequence: 1, command })
+  for (const sequence of [2, 3])
+    apply({ kind: 'publish', ...stamp, sequence, topics: [stream], sizes: [17_000], attributes: { stream } })
+  for (const { name, pages } of [...machine.bucket.unoffloaded()].map(({ segment }) => segment))
+    apply({ kind: 'node', command: { type: 'offloaded', bucket: 'bucket', key: `f/${name}.a`, pages, bytes: 9 } })
+  apply({ kind: 'control', ...stamp, sequence: 4, command: { type: 'setRetention', stream, retention: { count: 1 } } })
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read
 }

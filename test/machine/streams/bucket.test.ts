@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
 import type { StreamSegment } from '../../../node/machine/index.ts'
+import { RELEASES_MAX } from '../../../node/machine/stream/bucket.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { restart } from '../random/restarts.ts'
+import { bytesOf } from '../support/checkpoints.ts'
 import { scene } from '../support/scene.ts'
 import { streamScene } from '../support/stream-scene.ts'
 import { codeOf, World } from '../support/world.ts'
@@ -16,8 +19,8 @@ const declaration = {
 } as const
 
 /** The stream has one segment, which has room for another seal. */
-function bucketScene() {
-  const { world, client, publish } = streamScene()
+function bucketScene(given?: World) {
+  const { world, client, publish } = streamScene(given)
   const command = (given: ControlCommand) => codeOf(client.control(given))
   command({ type: 'setBucket', url: 's3://acme/p', deleteAfterMs: DELAY_MS })
   world.node({ type: 'folderChosen', folder: 'f' })
@@ -73,12 +76,40 @@ it('A shorter delay takes effect when the former one has passed, and the bucket 
   const [key, startMs] = [offload(first, 'a'), world.timeMs]
   expect(command({ type: 'setBucket', url: 's3://acme/p/', deleteAfterMs: 1_000 })).toBe('ok')
   command({ type: 'deleteStream', stream: 's' })
+  world.finish()
   world.advance(DELAY_MS)
   const late = offload(first, 'b')
   expect(deletions().map(({ dueMs }) => dueMs - startMs)).toEqual([DELAY_MS, DELAY_MS + 1_000])
   expect(command({ type: 'setBucket', url: 's3://acme/q' })).toBe('Precondition')
   world.node({ type: 'objectsDeleted', keys: [key, late] })
   expect(command({ type: 'setBucket', url: 's3://acme/q' })).toBe('ok')
+})
+
+it.each<ControlCommand>([
+  { type: 'deleteStream', stream: 's' },
+  { type: 'trimStream', stream: 's', partition: 0 },
+])('After $type, each entry moves a limited number of objects to the deletion list', (removal) => {
+  const { world, command, seal, segments, offload, first } = bucketScene(new World())
+  const count = 2 * RELEASES_MAX + 9
+  for (let i = 0; i < count; i++) {
+    offload(segments().at(-1)!, 'a')
+    seal()
+  }
+  command(removal)
+  // The last segment has no object, and this repeated command puts its key on the list ahead of its turn.
+  offload(first, 'a')
+  expect(world.machine.bucket.usage()!.deletions).toBe(RELEASES_MAX)
+  const copy = () => restart(bytesOf(world.machine.checkpoint())).machine
+  const [restarted, restored] = [new World(copy()), copy()]
+  for (const each of [world, restarted]) {
+    expect(each.finish().entries).toBe(2)
+    expect(each.machine.bucket.usage()).toMatchObject({ objects: 0, deletions: count, deletionBytes: 100 * count })
+  }
+  expect(
+    Buffer.concat(bytesOf(restarted.machine.checkpoint())).equals(Buffer.concat(bytesOf(world.machine.checkpoint()))),
+  ).toBe(true)
+  restored.leaveCluster(2 ** 30)
+  expect(restored.bucket.usage()).toMatchObject({ objects: 0, borrowed: 0, deletions: 0 })
 })
 
 it('Offloading stays on, and excludes compaction and keys in both directions', () => {

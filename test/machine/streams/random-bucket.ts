@@ -5,7 +5,14 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { type Chooser, withoutUndefined } from '../random/draws.ts'
 import type { TestFrame } from '../support/frames.ts'
 
-export const BUCKET_CASES = ['an object', 'a lost object', 'a replaced object', 'a removed object', 'a deleted object']
+export const BUCKET_CASES = [
+  'an object',
+  'a lost object',
+  'a replaced object',
+  'a released object',
+  'a removed object',
+  'a deleted object',
+]
 
 export class RandomBucket {
   readonly #random: Chooser
@@ -42,6 +49,7 @@ export class RandomBucket {
   check(): string[] {
     const { bucket, timeMs } = this.#machine
     if (bucket.current === undefined) return []
+    if (bucket.current.isReleasing) return ['a released object']
     const [{ deletions, deleteAfterMs }, offloaded, seen] = [bucket.current, bucket.offloaded(), [] as string[]]
     for (const [key, { name, neededMs }] of this.#live) {
       if (bucket.segment(name)?.object?.key === key) continue

@@ -1,7 +1,10 @@
 /** The bucket and its deletion list in a checkpoint. The live objects are columns of the segments. */
-import { integer, real, text } from '../columns.ts'
+import { flatMap, map } from '../capture-steps.ts'
+import { flag, integer, real, text } from '../columns.ts'
 import { ensure } from '../format.ts'
 import { type Sections, table } from '../table.ts'
+
+const NO_OBJECT = { key: '', bytes: 0, isLost: false }
 
 export const bucketSections = {
   bucket: table({
@@ -15,6 +18,14 @@ export const bucketSections = {
     restore(deletion, { state: { bucket } }) {
       ensure(bucket.owns(deletion.key) && !bucket.deletions.has(deletion.key), 'an object to be deleted is invalid')
       bucket.addDeletion(deletion)
+    },
+  }),
+  releasedSegments: table({
+    columns: { key: text, bytes: integer, isLost: flag },
+    rows: ({ state }) => flatMap(state.bucket.released, (part) => map(part, ({ object }) => object ?? NO_OBJECT)),
+    restore(object, { state: { bucket } }) {
+      bucket.release([object.key === '' ? {} : { object }])
+      if (object.key !== '') bucket.count(object, 1)
     },
   }),
 } satisfies Sections
