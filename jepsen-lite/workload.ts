@@ -83,6 +83,8 @@ export interface OperationGenerator {
    * completes as ok.
    */
   drain(slot: number): readonly Operation[]
+  /** Whether this result of the drain proves a loss for which the slots would wait in vain. All of them stop then. */
+  endsDrain?(operation: Operation, completion: Completion): boolean
 }
 
 export interface ClientContext {

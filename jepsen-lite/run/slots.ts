@@ -75,8 +75,10 @@ export class Slots {
 
   /** Resolves with the number of slots that have not finished their drain after `withinMs`. */
   async drain(withinMs: number): Promise<number> {
-    const late = timeout(withinMs)
-    const done = await Promise.all(this.#slots.map((slot) => slot.drain(late)))
+    const end = new AbortController()
+    setMaxListeners(0, end.signal)
+    void pause(withinMs, end.signal).then(() => end.abort())
+    const done = await Promise.all(this.#slots.map((slot) => slot.drain(end))).finally(() => end.abort())
     return done.filter((isDone) => !isDone).length
   }
 
@@ -115,13 +117,15 @@ class Slot {
   }
 
   /** Resolves with true if all operations of the drain succeeded. */
-  async drain(late: AbortSignal): Promise<boolean> {
-    for (const operation of this.#options.generator.drain(this.#number)) {
+  async drain(end: AbortController): Promise<boolean> {
+    const [{ generator }, late] = [this.#options, end.signal]
+    for (const operation of generator.drain(this.#number)) {
       for (;;) {
         await this.ensure(late)
         if (late.aborted) return false
-        const { type } = await this.#invoke(operation)
-        if (type === 'ok') break
+        const completion = await this.#invoke(operation)
+        if (generator.endsDrain?.(operation, completion)) end.abort()
+        if (completion.type === 'ok') break
         await pause(DRAIN_BACKOFF_MS, late)
       }
     }

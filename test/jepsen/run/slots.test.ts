@@ -49,6 +49,7 @@ function slots(hangsMs = 60_000): Slots {
     generator: {
       next: (slot) => (left[slot]! > 0 ? { f: 'step', value: left[slot]!-- } : undefined),
       drain: () => drains,
+      endsDrain: (_, { value }) => value === 'lost',
     },
     pacing: new Pacing(0, CONCURRENCY, seeded(1)),
     recorder,
@@ -146,6 +147,13 @@ describe('slots', () => {
     clients.answer = (process) => (process % CONCURRENCY === 1 ? { type: 'fail', error: 'NotEmpty' } : { type: 'ok' })
     const made = await run()
     expect(await made.drain(300)).toBe(1)
+  })
+
+  it('end the drain when a result proves a loss', async () => {
+    left = [0, 0, 0]
+    drains = [{ f: 'drain', value: null }]
+    clients.answer = (process) => (process === 0 ? { type: 'ok', value: 'lost' } : { type: 'fail', error: 'NotEmpty' })
+    expect(await (await run()).drain(3_600_000)).toBe(CONCURRENCY - 1)
   })
 
   it('report an operation that hangs, and continue with another process', async () => {
