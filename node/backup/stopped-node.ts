@@ -9,7 +9,15 @@ import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark 
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { isOffloaded, isSegmentName, Machine, type Rewrite, type Seal, type StreamSegment } from '../machine/index.ts'
+import {
+  isOffloaded,
+  isSegmentName,
+  Machine,
+  PAGE_BYTES,
+  type Rewrite,
+  type Seal,
+  type StreamSegment,
+} from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
 import { Part } from './part.ts'
@@ -84,7 +92,10 @@ async function refuseEvicted(
   segments: readonly StreamSegment[],
 ): Promise<void> {
   const names = new Set(await storage.streams.names())
-  const evicted = segments.filter((each) => isOffloaded(each) && !names.has(each.name)).length
+  let evicted = 0
+  // An install does not complete the file of a segment that has grown and was offloaded meanwhile.
+  for (const { name, pages } of segments.filter(isOffloaded))
+    if (!names.has(name) || (await storage.streams.size(name)) < pages * PAGE_BYTES) evicted++
   if (evicted > 0)
     throw new MeshError(
       'Precondition',
