@@ -347,6 +347,10 @@ class StagedReader {
 
   finish() {
     const restored = this.#reader.finish()
-    return { references: restored.references(), restore: (mark: SnapshotMark) => this.#restore(mark, restored) }
+    return {
+      references: restored.references(),
+      bucket: restored.bucketName,
+      restore: (mark: SnapshotMark) => this.#restore(mark, restored),
+    }
   }
 }

@@ -29,6 +29,8 @@ const RETRY_MS = 1_000
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
   readonly references: References
+  /** The name of the bucket with the state's offloaded segments. */
+  readonly bucket?: string
   /** Replaces the machine's state with this one. */
   restore(mark: SnapshotMark): void
 }
@@ -193,7 +195,7 @@ export class Installer {
     if (!(await this.#fetchChunks(offer, reader, writer, controller.signal))) return undefined
     const staged = this.#tryRead(offer, () => reader.finish())
     if (staged === undefined) return undefined
-    await this.#options.segments.stage(staged.references.segments ?? [], offer.mark.index)
+    await this.#options.segments.stage(staged.references.segments ?? [], offer.mark.index, staged.bucket)
     if (!(await this.#fetchBodies(install, staged.references))) return undefined
     if (!(await this.#fetchSegments(install, staged.references))) return undefined
     // Normal replication may have reached the checkpoint during the transfer, which makes the install unnecessary.

@@ -35,9 +35,9 @@ export interface SegmentKeeper {
   readonly incomplete: number
   /**
    * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, the files
-   * of other segments are removed.
+   * of other segments are removed, and those whose objects are intact in `bucket`.
    */
-  stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void>
+  stage(segments: readonly StreamSegment[], index: LogIndex, bucket?: string): Promise<void>
   /**
    * Fetches the missing pages of these stream segments from peers. Resolves with false if pages are still missing
    * that a member may yet send.

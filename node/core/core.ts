@@ -40,6 +40,7 @@ import { Requests } from '../requests/requests.ts'
 import { Backfiller } from '../streams/backfiller.ts'
 import { Cleaner } from '../streams/cleaning/cleaner.ts'
 import { StreamSegments } from '../streams/segments.ts'
+import { StalledGroups } from '../streams/stalled-groups.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
@@ -57,6 +58,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly segments: StreamSegments
   readonly bucket: NodeBucket
   readonly backfiller: Backfiller
+  readonly #stalledGroups: StalledGroups
   readonly cleaner: Cleaner
   readonly #bodies: BodyReader
   readonly checkpointing: Checkpointing
@@ -104,6 +106,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
     this.segments = this.#makeSegments()
     this.bucket = this.#makeBucket()
+    this.#stalledGroups = this.#makeStalledGroups()
     this.backfiller = this.#makeBackfiller()
     this.checkpointing = this.#makeCheckpointing()
     this.cleaner = this.#makeCleaner()
@@ -189,6 +192,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       isInstalling: () => this.checkpointing.installing !== undefined,
       hasCaughtUp: () => this.readiness.hasServed,
       remote: () => this.bucket.reader,
+      verifyObject: (bucket, segment) => this.bucket.verifyStaged(bucket, segment),
       onProgress: () => driver.resume(),
     })
   }
@@ -220,6 +224,17 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
+  #makeStalledGroups(): StalledGroups {
+    const { clock, config } = this.#options
+    return new StalledGroups({
+      clock,
+      logger: config.logger,
+      own: config.id,
+      reports: () => this.bucket.members.reports(),
+      transferLeadership: (to) => this.replica.driver.transferLeadership(to),
+    })
+  }
+
   #makeBackfiller(): Backfiller {
     const { machine, proposer } = this.replica
     return new Backfiller({
@@ -228,6 +243,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       machine,
       copies: new DeadLetterCopies(this.#options.clock, () => this.#bodies),
       reader: this.segments.reader,
+      stalled: this.#stalledGroups,
       space: this.space,
       propose: (frame) => proposer.gather(frame),
       onFatal: this.#onFatal,
@@ -391,6 +407,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       segments: this.segments,
       cleaner: this.cleaner,
       bucket: this.bucket,
+      stalledGroups: this.#stalledGroups,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,

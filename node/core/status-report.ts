@@ -66,6 +66,7 @@ export interface StatusReporterOptions {
   readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
   readonly cleaner: Pick<Cleaner, 'counts'>
   readonly bucket: Pick<NodeBucket, 'metrics' | 'warnings'>
+  readonly stalledGroups: { readonly count: number }
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
@@ -162,6 +163,8 @@ export class StatusReporter implements AdminSource, StatusReport {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }
     warnings.push(...this.#options.bucket.warnings())
+    const stalled = this.#options.stalledGroups.count
+    if (stalled > 0) warnings.push(`${stalled} groups wait for messages that this leader cannot read from the bucket`)
     const { uncleanable } = this.#options.cleaner.counts
     if (uncleanable > 0) warnings.push(`${uncleanable} partitions of compacted topics cannot be cleaned: see the log`)
     if (this.#options.segments.hasWrongSizes) {

@@ -29,6 +29,7 @@ import type { GroupBackfiller } from '../replica/ports.ts'
 import { isSkippedWhole, readDecoded } from './decoded-read.ts'
 import { prefetchPartitions } from './prefetch.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
+import type { StalledGroups } from './stalled-groups.ts'
 import { scanTopics } from './topic-scan.ts'
 
 /** The most bytes that one backfill copies from a segment to a group's queue. A larger message is copied alone. */
@@ -55,6 +56,7 @@ export interface BackfillerOptions {
    */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read' | 'prefetch'>
+  readonly stalled?: StalledGroups
   readonly space: { isShortFor(bytes: number): boolean }
   readonly propose: (frame: Uint8Array) => void
   readonly onFatal: (error: unknown) => void
@@ -89,13 +91,17 @@ export class Backfiller implements GroupBackfiller {
     this.#isLeading = false
     this.#due.clear()
     this.#scansDue.clear()
+    this.#options.stalled?.clear()
     this.#checkBackfill?.()
   }
 
   check(): void {
-    const { machine } = this.#options
-    if (this.#isLeading)
-      for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
+    const { machine, onFatal, stalled } = this.#options
+    if (!this.#isLeading) return
+    for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
+    // A group that waits may have been deleted.
+    for (const id of stalled?.ids() ?? []) this.wake(id)
+    stalled?.check().catch(onFatal)
   }
 
   wake(id: number): void {
@@ -123,10 +129,12 @@ export class Backfiller implements GroupBackfiller {
   }
 
   async #serve(id: number): Promise<void> {
-    const { machine, space } = this.#options
+    const { machine, space, stalled } = this.#options
     const plan = machine.streamGroups.planBackfill(id)
     if (plan === undefined) this.#scansDue.add(id)
-    else if (!space.isShortFor(BACKFILL_BYTES_MAX)) await this.#backfill(plan)
+    const isUnread = plan !== undefined && !space.isShortFor(BACKFILL_BYTES_MAX) && !(await this.#backfill(plan))
+    if (isUnread && plan.segment.object !== undefined && this.#isLeading) stalled?.add(id)
+    else stalled?.delete(id)
     if (machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
   }
 
@@ -164,21 +172,23 @@ export class Backfiller implements GroupBackfiller {
     })
   }
 
-  async #backfill(plan: BackfillPlan): Promise<void> {
+  /** Resolves with false if the segment cannot be read yet. */
+  async #backfill(plan: BackfillPlan): Promise<boolean> {
     const { group, machine, reader } = this.#options
     const { segment, offset, skipped } = plan
     const offsetsOf = () => machine.bucket.offsetsOfGroup(plan.queue)
-    if (this.#waitsFor(plan.queue, prefetchPartitions(this.#options, plan, BACKFILL_BYTES_MAX, offsetsOf))) return
+    if (this.#waitsFor(plan.queue, prefetchPartitions(this.#options, plan, BACKFILL_BYTES_MAX, offsetsOf))) return false
     const limits = { bytesMax: BACKFILL_BYTES_MAX, countMax: BACKFILL_MESSAGES_MAX }
     const read = await this.#awaitRead(
       readDecoded(reader, { segment, offset, ...limits, keepsBatch: (range) => isSkippedWhole(range, skipped) }),
     )
-    if (read === undefined) return
+    if (read === undefined) return false
     const { frames, next } = framesOf(group, plan, read)
     await this.#propose(frames, () => {
       const cursor = machine.streamGroups.cursorOf(plan.queue, plan.partition)
       return cursor?.revision !== plan.revision || cursor.offset >= next
     })
+    return true
   }
 
   async #copyDeadLetters(id: number): Promise<void> {

@@ -33,6 +33,7 @@ import {
 import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
 import type { SealWriter } from '../replica/ports.ts'
 import { Rewriter } from './cleaning/rewriter.ts'
+import { InstallEvictor, type InstallEvictorOptions } from './install-evictor.ts'
 import { PageStore, type PageStoreOptions, PULLS_MAX } from './page-store.ts'
 import { type ScrubberOptions, scrub } from './scrubber.ts'
 import { Sealer, type SealerOptions } from './sealer.ts'
@@ -51,6 +52,7 @@ const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 export interface StreamSegmentsOptions
   extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'isReplaced' | 'reclaim' | 'offloaded'>,
     Pick<ScrubberOptions, 'log'>,
+    Pick<InstallEvictorOptions, 'verifyObject'>,
     Pick<SealerOptions, 'entries' | 'onProgress' | 'onStallEnded'> {
   readonly own: string
   readonly random: () => number
@@ -61,12 +63,20 @@ export interface StreamSegmentsOptions
    * The segments whose files are still needed: by the durable checkpoint, by a checkpoint that a peer or this node is
    * installing, by a running backup, or by a Redis reply that is being built.
    */
-  readonly pinned: () => Iterable<StreamSegment>
+  readonly pinned: () => readonly StreamSegment[]
   /** The segments that running backups are reading. Their files are kept even when the disk is full. */
   readonly backedUp: () => Iterable<StreamSegment>
   readonly isInstalling: () => boolean
   /** Whether this node has caught up with a leader since its start. */
   readonly hasCaughtUp: () => boolean
+}
+
+interface StagedCheckpoint {
+  readonly index: LogIndex
+  /** The segments to copy. */
+  readonly segments: readonly StreamSegment[]
+  readonly offloaded: readonly OffloadedSegment[]
+  readonly bucket: string
 }
 
 export class StreamSegments implements SealWriter, SegmentKeeper {
@@ -75,16 +85,17 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #options: StreamSegmentsOptions
   readonly #sealer: Sealer
   readonly #rewriter: Rewriter
+  readonly #evictor: InstallEvictor
   /** The sources of rewrites whose files are not removed yet. */
   #replaced: StreamSegment[] = []
   readonly #stop = new AbortController()
   /** The segments that checkpoints in progress refer to. Their files must not be removed meanwhile. */
   readonly #held = new Set<readonly StreamSegment[]>()
   /**
-   * The segments to copy for the checkpoint that this node last began to install. Their files survive a failed attempt, so the
+   * The checkpoint that this node last began to install. Its files survive a failed attempt, so the
    * next attempt has less to fetch.
    */
-  #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
+  #staged: StagedCheckpoint | undefined
   /**
    * For each file with a range whose size differs from the size that the machine counted (invariant 4): the first page
    * of the seal with that range.
@@ -138,6 +149,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
         }),
       onFatal,
     })
+    this.#evictor = new InstallEvictor({ ...options, pages: this.pages, onFatal })
     this.#pages = machine.streams.totals.pages
     for (const { name, pages, object } of machine.streams.segments())
       if (object === undefined) this.pages.markWritten(name, pages)
@@ -214,13 +226,13 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * The number of segments with pages that this node still has to fetch from another member, for repair or an install.
    */
   get incomplete(): number {
-    const uncopied = (this.#ahead ?? []).filter(({ name, pages }) => this.pages.writtenOf(name) < pages)
+    const uncopied = (this.#ahead?.segments ?? []).filter(({ name, pages }) => this.pages.writtenOf(name) < pages)
     return new Set([...this.pages.missingNames(), ...uncopied.map(({ name }) => name)]).size
   }
 
-  /** The segments of the checkpoint that is being installed; undefined once the machine has reached its index. */
-  get #ahead(): readonly StreamSegment[] | undefined {
-    return this.#options.machine.appliedIndex < (this.#staged?.index ?? 0) ? this.#staged?.segments : undefined
+  /** The checkpoint that is being installed; undefined once the machine has reached its index. */
+  get #ahead(): StagedCheckpoint | undefined {
+    return this.#options.machine.appliedIndex < (this.#staged?.index ?? 0) ? this.#staged : undefined
   }
 
   get isBehind(): boolean {
@@ -284,10 +296,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { isWritten: () => isSealed() && isRewritten(), release: () => void this.#held.delete(segments) }
   }
 
-  async stage(all: readonly StreamSegment[], index: LogIndex): Promise<void> {
-    const segments = withoutObjects(all)
-    const copies = all.filter(isOffloaded).filter(({ name }) => this.pages.has(name) || this.#stagedObjects.has(name))
-    this.#staged = { index, segments }
+  async stage(all: readonly StreamSegment[], index: LogIndex, bucket = ''): Promise<void> {
+    const [segments, offloaded] = [withoutObjects(all), all.filter(isOffloaded)]
+    const copies = offloaded.filter(({ name }) => this.pages.has(name) || this.#stagedObjects.has(name))
+    this.#staged = { index, segments, offloaded, bucket }
     this.#stagedObjects = new Map(copies.map((each) => [each.name, each]))
     if (all.length > 0) this.#startUpkeep()
     const pages = segments.reduce((sum, each) => sum + Math.max(0, each.pages - this.pages.writtenOf(each.name)), 0)
@@ -429,15 +441,24 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * checkpoint may itself be waiting for disk space. After a crash, the replay deletes these segments again before the
    * node serves a reader.
    *
-   * During an install, it removes all files that the new checkpoint does not refer to or has in the bucket,
-   * including the files of previous attempts.
+   * During an install, it removes all files that the new checkpoint does not refer to, including the files of previous
+   * attempts, and evicts those that it has in the bucket.
    */
   async #reclaim(): Promise<boolean> {
     const { backedUp } = this.#options
     if (this.#ahead !== undefined) await this.#list()
-    const unused = this.#namesOutside([this.#ahead ?? this.#withSources(), [...backedUp()], ...this.#held])
+    const ahead = this.#ahead
+    const named = ahead === undefined ? [this.#withSources()] : [ahead.segments, ahead.offloaded]
+    const unused = this.#namesOutside([...named, [...backedUp()], ...this.#held])
     await Promise.all(unused.map((name) => this.pages.remove(name)))
-    return unused.length > 0
+    return (ahead !== undefined && (await this.#evictFor(ahead))) || unused.length > 0
+  }
+
+  #evictFor(staged: StagedCheckpoint): Promise<boolean> {
+    const isInUse = (name: string) =>
+      [[...this.#options.backedUp()], ...this.#held].some((segments) => segments.some((each) => each.name === name))
+    const mayRemove = (name: string) => this.#ahead === staged && !this.#stop.signal.aborted && !isInUse(name)
+    return this.#evictor.evict({ bucket: staged.bucket, segments: staged.offloaded, mayRemove })
   }
 
   /** Returns the machine's segments, and the replaced ones from which a replay would write them (invariant 5). */
@@ -457,7 +478,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
     const names = new Set(this.pages.names())
-    for (const segments of needed) for (const { name } of segments) names.delete(name)
+    // With a bucket, the lists may be far longer than the list of files.
+    for (const segments of needed)
+      for (let i = 0; i < segments.length && names.size > 0; i++) names.delete(segments[i]!.name)
     return [...names]
   }
 
@@ -469,7 +492,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     if (!this.#maySweep) return
     await this.#list()
     if (this.#staged !== undefined && machine.appliedIndex >= this.#staged.index) this.#staged = undefined
-    const needed = [machine.streams.segments(), [...pinned()], this.#staged?.segments ?? [], ...this.#held]
+    const needed = [machine.streams.segments(), pinned(), this.#staged?.segments ?? [], ...this.#held]
     const unused = this.#namesOutside([...needed, this.#rewriter.segments]).filter(
       (name) => !this.#sealer.isPending(name, Infinity),
     )

@@ -252,6 +252,7 @@ export class Replica {
       onStallEnded: () => {},
       isInstalling: () => false,
       hasCaughtUp: () => true,
+      verifyObject: async () => new Error('these replicas have no bucket'),
       remote: () => {
         throw new Error('these replicas have no bucket')
       },

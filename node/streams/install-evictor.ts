@@ -1,0 +1,79 @@
+/**
+ * Makes room for an install on a full disk: removes the local files of segments that the new checkpoint has in the
+ * bucket. Such a file may be the last good copy, so its object is verified first. node/bucket/evictor.ts cannot do this,
+ * because the machine does not know these objects yet.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { atMostEvery, within } from '../base/clock.ts'
+import type { Logger } from '../logging/logger.ts'
+import type { OffloadedSegment } from '../machine/index.ts'
+import type { PageStore } from './page-store.ts'
+
+/** How long an install waits for the bucket. The evictions continue after that. */
+const WAIT_MS = 5_000
+/** The pause after a pass in which an object could not be verified. */
+const RETRY_MS = 5_000
+const LOG_MS = 60_000
+const REQUESTS_MAX = 4
+
+export interface InstallEvictorOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly pages: Pick<PageStore, 'has' | 'remove'>
+  /** Resolves with undefined if the segment's object is intact. */
+  readonly verifyObject: (bucket: string, segment: OffloadedSegment) => Promise<Error | undefined>
+  readonly onFatal: (error: unknown) => void
+}
+
+export interface Eviction {
+  readonly bucket: string
+  readonly segments: readonly OffloadedSegment[]
+  /** Asked again after the verification, since the install may have ended meanwhile. */
+  readonly mayRemove: (name: string) => boolean
+}
+
+export class InstallEvictor {
+  readonly #options: InstallEvictorOptions
+  readonly #log: (problem: string) => void
+  #pass: Promise<boolean> | undefined
+  #retryAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: InstallEvictorOptions) {
+    this.#options = options
+    this.#log = atMostEvery(options.clock, LOG_MS, (problem: string) =>
+      options.logger.warn('a local segment is kept, since its object cannot be verified', { problem }),
+    )
+  }
+
+  /** Resolves with true if a file was removed. Concurrent calls share one pass over the segments. */
+  async evict(eviction: Eviction): Promise<boolean> {
+    const { clock } = this.#options
+    if (eviction.segments.length === 0 || clock.now() < this.#retryAtMs) return false
+    this.#pass ??= this.#run(eviction).finally(() => {
+      this.#pass = undefined
+    })
+    return (await within(clock, WAIT_MS, this.#pass)) ?? false
+  }
+
+  async #run({ bucket, segments, mayRemove }: Eviction): Promise<boolean> {
+    const { clock, onFatal, pages, verifyObject } = this.#options
+    const left = segments.values()
+    let hasRemoved = false
+    const work = async () => {
+      for (const segment of left) {
+        if (!pages.has(segment.name) || !mayRemove(segment.name)) continue
+        const error = await verifyObject(bucket, segment)
+        if (!mayRemove(segment.name)) continue
+        if (error === undefined) {
+          await pages.remove(segment.name)
+          hasRemoved = true
+        } else {
+          this.#retryAtMs = clock.now() + RETRY_MS
+          this.#log(error.message)
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: REQUESTS_MAX }, work)).catch(onFatal)
+    return hasRemoved
+  }
+}

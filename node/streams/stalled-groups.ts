@@ -1,0 +1,73 @@
+/**
+ * Tracks the stream groups for which the leader cannot read an offloaded segment. Only the leader backfills, so a leader
+ * without access to the bucket would stall them on all nodes. It therefore hands the leadership to a member with access.
+ */
+import type { Clock } from '../../raft/index.ts'
+import type { BucketMember } from '../../wire/model/management/bucket.ts'
+import type { Logger } from '../logging/logger.ts'
+
+/** A group counts as stalled when it has waited for this long. */
+export const STALL_MS = 30_000
+const ASK_MS = 5_000
+/**
+ * The least time between two handovers by this node. The other members may not have noticed yet that the bucket fails
+ * for them too, and the leadership must not keep moving then.
+ */
+const HANDOVER_MS = 600_000
+
+export interface StalledGroupsOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly own: string
+  /** The reports of all members about their access to the bucket. */
+  readonly reports: () => Promise<readonly BucketMember[]>
+  /** Returns false unless that member is a voter that has caught up. */
+  readonly transferLeadership: (to: string) => boolean
+}
+
+export class StalledGroups {
+  readonly #options: StalledGroupsOptions
+  /** When each group began to wait, by its id. */
+  readonly #sinceMs = new Map<number, number>()
+  #askAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: StalledGroupsOptions) {
+    this.#options = options
+  }
+
+  get count(): number {
+    const nowMs = this.#options.clock.now()
+    return [...this.#sinceMs.values()].filter((sinceMs) => nowMs - sinceMs >= STALL_MS).length
+  }
+
+  /** The ids of the groups that wait, however briefly. */
+  ids(): number[] {
+    return [...this.#sinceMs.keys()]
+  }
+
+  add(id: number): void {
+    if (!this.#sinceMs.has(id)) this.#sinceMs.set(id, this.#options.clock.now())
+  }
+
+  delete(id: number): void {
+    this.#sinceMs.delete(id)
+  }
+
+  clear(): void {
+    this.#sinceMs.clear()
+  }
+
+  /** Hands the leadership over if groups are stalled, this node has a problem with the bucket, and another has none. */
+  async check(): Promise<void> {
+    const { clock, logger, own, reports, transferLeadership } = this.#options
+    if (clock.now() < this.#askAtMs || this.count === 0) return
+    this.#askAtMs = clock.now() + ASK_MS
+    const members = await reports()
+    const problem = members.find(({ node }) => node === own)?.problem
+    if (problem === undefined || this.count === 0) return
+    const to = members.find((member) => member.problem === undefined && transferLeadership(member.node))?.node
+    if (to === undefined) return
+    this.#askAtMs = clock.now() + HANDOVER_MS
+    logger.warn('this node hands its leadership over, since groups wait for the bucket', { to, problem })
+  }
+}
