@@ -40,13 +40,10 @@ export async function* cellsRows(options: BenchOptions, stopped: AbortSignal): A
 async function measure(options: BenchOptions, count: number, stopped: AbortSignal): Promise<Figures> {
   const cells: MeshmqBroker[] = []
   const work = async (messages: number) => {
-    // Real cells have their own machines. Here they take turns, so that they do not compete for cores and caches.
-    for (const cell of cells) {
-      const tenants = Array.from({ length: TENANTS / count }, (_, i) =>
-        runTenant(options, cell, `tenant${i}`, messages / TENANTS, stopped),
-      )
-      for (const result of await Promise.allSettled(tenants)) if (result.status === 'rejected') throw result.reason
-    }
+    const tenants = Array.from({ length: TENANTS }, (_, i) =>
+      runTenant(options, cells[i % count]!, `tenant${i}`, messages / TENANTS, stopped),
+    )
+    for (const result of await Promise.allSettled(tenants)) if (result.status === 'rejected') throw result.reason
   }
   const leaderPids = () => Promise.all(cells.map(async ({ cluster }) => cluster.pid(await cluster.leader())))
   try {
