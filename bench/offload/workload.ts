@@ -52,16 +52,20 @@ async function measure(bench: Bench, messages: number): Promise<Record<string, F
   const segmentBytes = Math.min(2 ** 27, Math.max(2 ** 14, Math.floor((messages * SIZE) / SEGMENTS)))
   await client.admin.setBucket(`s3://${BUCKET}/bench`)
   const stream = client.stream('bench.orders')
+  // Memory is always sampled after appends, since an idle node frees its buffers.
+  const residentMb = () => Math.max(...bench.cluster.pids.map(residentBytes)) / 1e6
   const round = async (offload: boolean, count: number) => {
     await stream.delete()
     await stream.declare({ retention: 'forever', segmentBytes, offload })
     const appends = await timed(bench, count, () => append(stream, bodies, count))
+    const memoryMb = residentMb()
     const replays = await timed(bench, count, () => replay(stream, bodies, count))
     return {
       'append msgs/s': appends.rate,
       'append CPU s/M': appends.cpu,
       'replay msgs/s': replays.rate,
       'replay CPU s/M': replays.cpu,
+      'RSS MB': memoryMb,
     }
   }
   // The first round warms up the nodes and the client.
@@ -71,14 +75,14 @@ async function measure(bench: Bench, messages: number): Promise<Record<string, F
     'append ratio': offloaded['append msgs/s'] / local['append msgs/s'],
     'replay ratio': offloaded['replay msgs/s'] / local['replay msgs/s'],
   }
-  const short = await replaceNode(bench)
+  const short = { 'RSS MB': offloaded['RSS MB'], ...(await replaceNode(bench)) }
   await append(stream, bodies, (GROWTH - 1) * messages)
   await untilEvicted(bench)
   return {
     'local stream': local,
     'offloaded stream': { ...offloaded, ...ratios },
     [`${messages} messages`]: short,
-    [`${GROWTH * messages} messages`]: await replaceNode(bench),
+    [`${GROWTH * messages} messages`]: { 'RSS MB': residentMb(), ...(await replaceNode(bench)) },
   }
 }
 
@@ -123,7 +127,6 @@ async function untilEvicted(bench: Bench): Promise<void> {
 
 async function replaceNode({ client, cluster }: Bench): Promise<Figures> {
   const { offloadedBytes, objectBytes } = (await client.admin.bucketStatus())!
-  const memoryBytes = Math.max(...cluster.pids.map(residentBytes))
   const follower = ((await cluster.leader()) + 1) % cluster.urls.length
   const folder = path.join(cluster.directory, nodeId(follower))
   await cluster.kill(follower)
@@ -138,7 +141,6 @@ async function replaceNode({ client, cluster }: Bench): Promise<Figures> {
   return {
     'offloaded MB': offloadedBytes / 1e6,
     'in bucket MB': objectBytes / 1e6,
-    'RSS MB': memoryBytes / 1e6,
     'replace s': seconds,
     'new node disk MB': sizes.reduce((sum, size) => sum + size, 0) / 1e6,
   }
