@@ -20,6 +20,8 @@ import type { ReadSettings, Start } from './read-options.ts'
 
 /** The pause before a reader repeats a query that has failed with a retryable error, milliseconds. */
 const RETRY_MS = 250
+/** A download from the bucket may wait behind many others, so it gets this many times `requestTimeoutMs`. */
+const BUCKET_TIMEOUT_FACTOR = 6
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt' | 'deletionsFrom'> {
@@ -42,6 +44,7 @@ export class PageSource {
    * that chain per query. This is a stack of the offsets at which the parts end, with the earliest on top.
    */
   readonly #keyEnds: number[] = []
+  #isOffloaded = false
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
     this.#name = name
@@ -58,6 +61,7 @@ export class PageSource {
     const query = { consistent: true, countWaitMs: 0, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
     const info = (await this.#query('stream', query)) as StreamInfo
     const { identity, partitions } = info
+    this.#isOffloaded = info.offloadedBytes !== undefined
     const { idPrefix } = settles
     const source = idPrefix + identity
     if (this.#read.key !== undefined && info.maxKeys === undefined) {
@@ -120,12 +124,13 @@ export class PageSource {
 
   /**
    * Sends a query, and retries it after retryable errors. A reader with `follow` retries through any outage. Other
-   * readers fail after `requestTimeoutMs`.
+   * readers fail after `requestTimeoutMs`, or later if they may be waiting for the bucket.
    */
   async #query(what: Query['what'], query: Omit<Query, 'id' | 'what'>): Promise<unknown> {
     const { requests, clock } = this.#session
     const signal = this.#signal
-    const deadlineMs = this.#read.follow ? Number.POSITIVE_INFINITY : clock.now() + this.#settings.requestTimeoutMs
+    const timeoutMs = this.#settings.requestTimeoutMs * (this.#isOffloaded ? BUCKET_TIMEOUT_FACTOR : 1)
+    const deadlineMs = this.#read.follow ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs
     for (;;) {
       try {
         return await requests.query(what, { name: this.#name, ...query }, { signal })

@@ -70,6 +70,17 @@ it('a leader without access blocks no deletion', async () => {
   await cluster.until(() => store.segmentKeys.length === 0)
 })
 
+it('a reader that does not follow outlasts a slow download', async () => {
+  const { cluster, store, evicted } = await bucketCluster({ nodes: 1 })
+  await cluster.append(14)
+  await evicted()
+  store.fault = () => 'stalled'
+  const reading = offsetsOf(cluster.client.stream('s')).catch((error: Error) => error)
+  await cluster.pass(15_000)
+  store.fault = () => false
+  expect(await cluster.run(reading)).toHaveLength(14)
+})
+
 it('after a prefetch, the read of a record of many blocks does not wait', async () => {
   const { cluster, store, evicted } = await bucketCluster({ nodes: 1 })
   const random = new Random(1)
