@@ -65,7 +65,7 @@ it('A runner rejects a link that cannot work or would double messages, and creat
     [{ name: 'l', stream: 'other' }, "copies 's' into 's'"],
     [{ from: b.client }, 'its own copies'],
     [{ to: a.client, into: 'other' }, 'its own copies'],
-    [{ start: 'last' as never }, 'start must be'],
+    [{ start: 'middle' as never }, 'start must be'],
     [{ from: 'address' as never }, 'from must be a client'],
   ]
   for (const [options, text] of cases) await expect(run(a, b, { name: 'm', ...options }).ended).rejects.toThrow(text)
