@@ -182,6 +182,8 @@ export interface Query {
     | 'storeKeys'
     | 'job'
     | 'jobs'
+    | 'flow'
+    | 'childResults'
     | 'consumers'
     | 'backup'
     | 'users'
@@ -585,7 +587,7 @@ export interface FoundMessage {
 /** A copy of the searched message in one queue, with its state there. */
 export interface FoundCopy {
   readonly queue: string
-  readonly state: 'waiting' | 'delayed' | 'held'
+  readonly state: 'waiting' | 'delayed' | 'held' | 'blocked'
   readonly attempt: number
   /** The message is a dead letter in this queue. */
   readonly isDead: boolean

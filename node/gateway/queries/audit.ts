@@ -41,9 +41,17 @@ export class QueryAudit {
    */
   forbidden(session: ClientSession, { what, name }: Query): void {
     const isCopy = Object.hasOwn(actions, what)
-    const readsMessages = ['peek', 'list', 'locate', 'job', 'jobs', 'readStream', 'storeValue', 'storeKeys'].includes(
-      what,
-    )
+    const readsMessages = [
+      'peek',
+      'list',
+      'locate',
+      'job',
+      'jobs',
+      'childResults',
+      'readStream',
+      'storeValue',
+      'storeKeys',
+    ].includes(what)
     if (!isCopy && !readsMessages && what !== 'users' && what !== 'generateAccessKey') return
     const subject = readsMessages ? (name ?? '') : 'cluster'
     if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')

@@ -68,6 +68,8 @@ export class QueryPermissions {
         return
       case 'job':
       case 'jobs':
+      case 'flow':
+      case 'childResults':
         if (!this.reads(name)) this.#refuseMessages(name)
         return
       case 'queue':

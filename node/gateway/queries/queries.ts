@@ -304,6 +304,9 @@ export class Queries implements QueryHandler {
       case 'job':
       case 'jobs':
         return checked(() => this.#jobReads.read(query, outcome))
+      case 'flow':
+      case 'childResults':
+        return checked((permissions) => this.#jobReads.readFlow(query, (queue) => permissions.seesQueue(queue)))
       case 'queuePage':
         return checked((permissions) => this.#listings.queuePage(query, (queue) => permissions.seesQueue(queue)))
       case 'connections':
