@@ -11,8 +11,11 @@ import type { Session } from '../session.ts'
 export interface MessageCopy {
   /** The name of the queue. */
   readonly queue: string
-  /** `waiting`: ready, or behind an earlier message of its key. `delayed`: not due until `until`. `held`: in flight. */
-  readonly state: 'waiting' | 'delayed' | 'held'
+  /**
+   * `waiting`: ready, or behind an earlier message of its key. `delayed`: not due until `until`. `held`: in flight.
+   * `blocked`: it waits for its children in a flow.
+   */
+  readonly state: 'waiting' | 'delayed' | 'held' | 'blocked'
   /** The number of the present delivery, or of the next one. */
   readonly attempt: number
   /** True if the message is a dead letter in this queue. `deadLetters[0]` has its origin and the reason. */
@@ -62,13 +65,14 @@ export async function findMessage(
   const { machineVersion, settles } = session
   await machineVersion.until(FIND_VERSION, "'find'", timeoutMs, signal)
   const publish = readPublishId(id, settles.idPrefix)
-  if (publish === undefined) return resultOf(await findCopies(readId(id, settles.idPrefix), signal, session))
+  if (publish === undefined)
+    return resultOf(await findCopies(readId(id, settles.idPrefix), signal, session), settles.idPrefix)
   let all: FoundMessage = { copies: [] }
   for (const message of await messagesOfPublish(publish, signal, session, timeoutMs)) {
     const found = await findCopies(message, signal, session)
     all = { ...found, ...all, copies: [...all.copies, ...found.copies] }
   }
-  return resultOf(all)
+  return resultOf(all, settles.idPrefix)
 }
 
 /** Parses the `MessageId` that SNS's Publish returns. Returns undefined for any other value. */
@@ -157,14 +161,14 @@ export function insteadOfId(given: unknown): string {
   return `not ${shown(given)}`
 }
 
-function resultOf({ copies, published, isKnown }: FoundMessage): MessageWhereabouts {
+function resultOf({ copies, published, isKnown }: FoundMessage, idPrefix: string): MessageWhereabouts {
   const isGone = isKnown === true || published !== undefined
   return {
     state: copies.length > 0 ? 'queued' : isGone ? 'gone' : isKnown === false ? 'unpublished' : 'unknown',
     copies: copies.map(({ isDead, deaths, untilMs, sinceMs, ...copy }) => ({
       ...copy,
       isDeadLetter: isDead,
-      deadLetters: deadLettersOf(deaths),
+      deadLetters: deadLettersOf(deaths, idPrefix),
       ...(untilMs !== undefined && { until: new Date(untilMs) }),
       ...(sinceMs !== undefined && { since: new Date(sinceMs) }),
     })),

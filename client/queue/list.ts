@@ -10,8 +10,8 @@ const MESSAGES_BY_DEFAULT = 20
 /** Options of `queue.list`. */
 export interface ListOptions extends DeadLetterFilter {
   /**
-   * Which messages to list: `ready` ones by priority and arrival, `delayed` ones by due time, or `in-flight` ones by
-   * delivery time. Default `ready`.
+   * Which messages to list: `ready` ones by priority and arrival, `delayed` ones by due time, `in-flight` ones by
+   * delivery time, or `blocked` ones by arrival. Default `ready`.
    */
   readonly state?: MessageState | undefined
   /**
@@ -39,6 +39,7 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
    * - `ready`: it waits for a consumer, or for an earlier message with its key.
    * - `delayed`: it was published for a later time, or waits for a retry.
    * - `in-flight`: a consumer has it.
+   * - `blocked`: it waits for its children in a flow.
    */
   readonly state: MessageState
   /** True if the message is a dead letter in this queue. `deadLetters[0]` has its origin, reason and error. */

@@ -72,7 +72,7 @@ export class Stored extends LazyContent implements StoredMessage {
     this.exchange = exchange
     this.attempt = attempt
     this.timestamp = new Date(wallMs)
-    this.deadLetters = deadLettersOf(allDeadLetterRecords(row.message, deaths))
+    this.deadLetters = deadLettersOf(allDeadLetterRecords(row.message, deaths), idPrefix)
     this.key = key
     this.priority = priority
   }

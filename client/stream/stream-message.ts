@@ -71,7 +71,7 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   }
 
   get deadLetters(): readonly DeadLetter[] | undefined {
-    return this.#row.deaths && deadLettersOf(this.#row.deaths)
+    return this.#row.deaths && deadLettersOf(this.#row.deaths, this.#context.idPrefix)
   }
 
   get timestamp(): Date {

@@ -31,6 +31,7 @@ export function History({ message }: { readonly message: ListedMessage }) {
           <ErrorText {...lastError} />
         </Event>
       )}
+      {state === 'blocked' && <Event>Waits for its children</Event>}
       {state === 'delayed' && <Event at={dueAt}>Due</Event>}
       {state === 'in-flight' && (
         <Event at={since}>

@@ -54,7 +54,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
         <Action
           label="Remove"
           isDangerous
-          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}`}
+          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}${state === 'blocked' ? ' Its waiting descendants are deleted too.' : ''}`}
           run={() =>
             report(queue.remove(id, { origin }), 'The message is removed.', `the message is no longer in ${name}`)
           }

@@ -29,6 +29,7 @@ const times = {
   ready: { label: 'Published', of: (message: ListedMessage) => message.timestamp },
   dead: { label: 'Dead-lettered', of: (message: ListedMessage) => deathOf(message)?.timestamp ?? message.timestamp },
   delayed: { label: 'Due', of: (message: ListedMessage) => message.dueAt },
+  blocked: { label: 'Published', of: (message: ListedMessage) => message.timestamp },
   'in-flight': { label: 'Delivered', of: (message: ListedMessage) => message.since },
 }
 

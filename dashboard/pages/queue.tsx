@@ -96,6 +96,16 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
         ),
     },
     { id: 'delayed', label: 'Delayed', count: delayed, view: <MessageList {...messages} state="delayed" /> },
+    ...(stats.blocked === undefined
+      ? []
+      : [
+          {
+            id: 'blocked',
+            label: 'Blocked',
+            count: stats.blocked,
+            view: <MessageList {...messages} state="blocked" />,
+          },
+        ]),
     { id: 'in-flight', label: 'In flight', count: unsettled, view: <MessageList {...messages} state="in-flight" /> },
     {
       id: 'dead',

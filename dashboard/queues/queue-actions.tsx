@@ -17,7 +17,7 @@ interface QueueActionsProps {
 }
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
-  const { queue: name, ready, delayed, unsettled, consumers } = stats
+  const { queue: name, ready, delayed, unsettled, blocked = 0, consumers } = stats
   // A move skips the unread messages of a group with a TTL, since the TTL would start for those it leaves behind.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
@@ -43,7 +43,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const purge = async () => {
     const purged = await queue.purge()
     refresh()
-    return `${counted(purged.ready + purged.delayed, 'message')} deleted.`
+    return `${counted(purged.ready + purged.delayed + (purged.blocked ?? 0), 'message')} deleted.`
   }
   const remove = async () => {
     await queue.delete()
@@ -75,7 +75,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
         <Action
           label="Purge"
           isDangerous
-          question={`Permanently deletes ${counted(ready + delayed, 'message')} in ${name}. Messages in flight stay.`}
+          question={`Permanently deletes ${counted(ready + delayed + blocked, 'message')} in ${name}. Messages in flight stay.`}
           run={purge}
         />
       )}
@@ -83,7 +83,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
         <Action
           label="Delete queue"
           isDangerous
-          question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled, 'message')}, and cancels ${counted(consumers, 'consumer')}.`}
+          question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled + blocked, 'message')}, and cancels ${counted(consumers, 'consumer')}.`}
           run={remove}
         />
       )}

@@ -29,8 +29,9 @@ function peek(name: string, options: PeekCommandOptions): Promise<void> {
     const print = printerOf(options)
     for (const message of messages) await print(message)
     if (messages.length > 0 || options.json) return
-    const { unsettled, delayed } = await queue.stats()
-    const others = unsettled + delayed === 0 ? '' : ` (${unsettled} in flight, ${delayed} delayed)`
+    const { unsettled, delayed, blocked = 0 } = await queue.stats()
+    const parents = blocked === 0 ? '' : `, ${blocked} blocked by children`
+    const others = unsettled + delayed + blocked === 0 ? '' : ` (${unsettled} in flight, ${delayed} delayed${parents})`
     printNote(`no message is ready in the queue '${name}'${others}`)
   })
 }

@@ -57,10 +57,11 @@ async function printAndSettle(messages: readonly Message[], options: ReceiveComm
 
 /** Explains an empty result: a queue that has messages may be paused, or have only delayed and in-flight ones. */
 async function whyNothing(client: Client, name: string): Promise<string> {
-  const { unsettled, delayed, paused } = await client.queue(name).stats({ consistent: true })
+  const { unsettled, delayed, blocked, paused } = await client.queue(name).stats({ consistent: true })
   const reasons = []
   if (paused) reasons.push('it is paused')
   if (unsettled > 0) reasons.push(`${unsettled} in flight`)
   if (delayed > 0) reasons.push(`${delayed} delayed`)
+  if (blocked !== undefined) reasons.push(`${blocked} blocked by children`)
   return `the queue '${name}' has no message to deliver${reasons.length === 0 ? '' : ` (${reasons.join(', ')})`}`
 }

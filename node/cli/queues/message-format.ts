@@ -9,7 +9,7 @@ import { escapeControls, shorten } from '../io/terminal-text.ts'
 const PREVIEW_WIDTH = 60
 
 /** The header of the time column of `meshmq message ls`, by the state of the listed messages. */
-const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE' } as const
+const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE', blocked: 'PUBLISHED' } as const
 
 /** Formats one page of `meshmq message ls` as a table. Each message is one line, also in a pipe. */
 export function listedTable(

@@ -42,7 +42,7 @@ export function addMessageCommands(program: Command): void {
   const message = program.command('message').description('list, show, remove and promote single messages of a queue')
   const add = (name: string, text: string) =>
     message.command(name).description(text).argument('<queue>', 'name of the queue')
-  const list = add('ls', 'list one page of the ready, delayed or in-flight messages')
+  const list = add('ls', 'list one page of the ready, delayed, in-flight or blocked messages')
     .alias('list')
     .addOption(new Option('--state <state>', 'which messages').choices(messageStates).default('ready'))
     .option('--max <n>', 'maximum number of messages', parseInteger(1, limits.namedMessagesMax), 20)

@@ -105,8 +105,8 @@ function addPauseCommands(queue: Command): void {
 /** Deletes a queue. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
 async function deleteQueue(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   await withClient(options, async (client) => {
-    const { ready, delayed, unsettled } = await client.queue(name).stats({ consistent: true })
-    const count = ready + delayed + unsettled
+    const { ready, delayed, unsettled, blocked = 0 } = await client.queue(name).stats({ consistent: true })
+    const count = ready + delayed + unsettled + blocked
     // Ask for confirmation only on a terminal, unlike `purge`: scripts for earlier releases delete without `--yes`.
     if (count > 0 && !options.yes && process.stdin.isTTY) {
       await confirm(`Delete the queue '${name}' with its ${count} messages?`)
@@ -117,11 +117,12 @@ async function deleteQueue(name: string, options: SessionOptions & { readonly ye
 
 async function purgeQueue(name: string, options: SessionOptions & { readonly yes?: boolean; readonly json?: boolean }) {
   await withClient(options, async (client) => {
-    const { ready, delayed } = await client.queue(name).stats({ consistent: true })
-    if (!options.yes) await confirm(`Delete ${ready + delayed} messages of the queue '${name}'?`)
+    const { ready, delayed, blocked = 0 } = await client.queue(name).stats({ consistent: true })
+    if (!options.yes) await confirm(`Delete ${ready + delayed + blocked} messages of the queue '${name}'?`)
     const purged = await client.queue(name).purge()
     if (options.json) return printJson(purged)
-    await printLine(`deleted ${purged.ready} waiting and ${purged.delayed} delayed messages`)
+    const parents = purged.blocked === undefined ? '' : `, ${purged.blocked} blocked`
+    await printLine(`deleted ${purged.ready} waiting${parents} and ${purged.delayed} delayed messages`)
   })
 }
 
@@ -158,6 +159,7 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
   const queues = all.filter(({ queue }) => pattern === undefined || nameMatches(pattern, queue))
   if (options.json) return printJson(queues)
   if (queues.length === 0) return printLine(pattern === undefined ? 'no queues' : `no queue matches '${pattern}'`)
+  const hasBlocked = queues.some(({ blocked }) => blocked !== undefined)
   const rows = queues.map((stats) => [
     stats.queue,
     stats.ready,
@@ -166,9 +168,13 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
     [...stats.bindings, ...(stats.boundTo ?? []).map(formatBinding)].join(' '),
     stats.delayed,
     stats.paused ? 'yes' : '',
+    ...(hasBlocked ? [stats.blocked ?? 0] : []),
   ])
   // Add new columns at the end of this table, since scripts read the existing columns by position.
-  await printTable(['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED'], rows)
+  await printTable(
+    ['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED', ...(hasBlocked ? ['BLOCKED'] : [])],
+    rows,
+  )
 }
 
 async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
