@@ -1,10 +1,10 @@
 /** Single messages in a queue: how queries list and locate them, and how commands name them. */
 import type { HandlerError, OutgoingDelivery } from './delivery.ts'
 
-export const messageStates = ['ready', 'delayed', 'in-flight'] as const
+export const messageStates = ['ready', 'delayed', 'in-flight', 'blocked'] as const
 /**
  * `ready`: the message waits for a consumer, or for an earlier message with its key. `delayed`: it was published for a
- * later time, or waits for a retry. `in-flight`: a consumer has it.
+ * later time, or waits for a retry. `in-flight`: a consumer has it. `blocked`: it waits for its children in a flow.
  */
 export type MessageState = (typeof messageStates)[number]
 
