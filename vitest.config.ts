@@ -69,7 +69,7 @@ const projects = [
       'bucket/{losses,nodes}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
-      'machine/{redis,quotas,kafka/producers}/random',
+      'machine/{flows,redis,quotas,kafka/producers}/random',
       'machine/{fuzz,checkpoint/{format,large-state},redis/{lengths,limits},sqs/redelivery.property}',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,compaction.property,level-store,recovery,repair}',

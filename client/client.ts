@@ -19,6 +19,7 @@ import type { PubAck } from './publish/pending-items.ts'
 import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 import type { PublishOptions } from './publish/publish-options.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
+import { type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
@@ -215,6 +216,18 @@ export class Client implements AsyncDisposable {
   transaction(collect: (transaction: Transaction) => void, options?: TransactionOptions): Promise<TransactionResult> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     return transact(collect, options, this.#session, this.#settings).catch(throwWithCaller)
+  }
+
+  /**
+   * Stores a tree of jobs atomically. A job with `children` becomes ready when they have completed, and its handler gets
+   * their results from `message.childResults()`. A tree has up to 10,000 jobs, 32 levels and 16 MiB.
+   *
+   * Needs the permission `write` for all queues of the tree, and `read` for those of the children. Rejects like
+   * `queue.send`.
+   */
+  flow(root: FlowJob, options?: TransactionOptions): Promise<FlowAck> {
+    if (this.#session.phase === 'closing') return Promise.reject(closedError())
+    return sendFlow(root, options, this.#session, this.#settings).catch(throwWithCaller)
   }
 
   /**

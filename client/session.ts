@@ -45,6 +45,7 @@ import { Receives } from './consume/receive.ts'
 import { SettleSender } from './consume/settle-sender.ts'
 import { SqsReceives } from './consume/sqs-receives.ts'
 import { Watchdog } from './consume/watchdog.ts'
+import { withLimitedConcurrency } from './message/flow-reads.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
 import { Broadcaster } from './request/broadcaster.ts'
@@ -136,6 +137,7 @@ export class Session implements ConnectionCallbacks {
     this.settles = new SettleSender(context, {
       seen: () => this.publisher.sequencer.reportSeen(),
       stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
+      query: withLimitedConcurrency((what, fields) => this.requests.query(what, fields)),
     })
     this.#context = {
       ...context,

@@ -11,7 +11,7 @@ export const PROTOCOL_VERSION = 1
 
 /** The first byte of each frame, which says what the frame is. Never renumber the kinds: log frames are on disk. */
 export const FrameKind = {
-  // Log frames, which become part of log entries. A client sends the first five kinds.
+  // Log frames, which become part of log entries. A client sends the first six kinds.
   publish: 1,
   settle: 2,
   control: 3,
@@ -19,6 +19,8 @@ export const FrameKind = {
   batch: 4,
   /** Redis transactions and their messages. Since machine version 6, like `batch`. */
   pipeline: 5,
+  /** A tree of jobs (frames/flow.ts). Since machine version 6. */
+  flow: 6,
   /** A log frame about sessions and time, which a node proposes itself. A client may not send it. */
   node: 16,
   /**

@@ -268,6 +268,13 @@ export const limits = {
   resultBytesCountedMin: 2 * 1024,
   /** The highest `results.max` of a queue. */
   queueResultsMax: 500_000,
+  /** The jobs of one flow, and the levels of its tree. */
+  jobsPerFlowMax: 10_000,
+  flowLevelsMax: 32,
+  /** The total size of the children's results in one flow, bytes. A result that does not fit is omitted. */
+  flowResultsBytesMax: 64 * 1024 * 1024,
+  /** The jobs of all flows. A job that has ended counts until its flow ends. */
+  flowJobsMax: 1_000_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** Longest deduplication window of a message, milliseconds. */

@@ -20,6 +20,7 @@ import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
+import { readChildResults } from '../message/flow-reads.ts'
 import { finalReport, reportOf } from '../message/job-report.ts'
 import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
 import type { RetrySettings } from '../message/settlement.ts'
@@ -474,6 +475,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     await this.#leases.renew(this.#open.values().filter(({ dispatchedMs }) => dispatchedMs === undefined))
     this.#isRenewing = false
     this.#callbacks.ready()
+  }
+
+  childResults({ row: { session, sequence } }: Delivery): Promise<unknown[]> {
+    return readChildResults(this.#settles.query, { queue: this.#queue, session, sequence, idPrefix: this.idPrefix })
   }
 
   #reported({ number }: Delivery, report: JobReport): Settle {

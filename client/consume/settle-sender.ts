@@ -15,6 +15,7 @@ import { limits } from '../../wire/limits.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import type { Logger } from '../base/logger.ts'
 import { GROUP } from '../connection/session-identity.ts'
+import type { SendQuery } from '../message/flow-reads.ts'
 import type { Message } from '../message/message.ts'
 import type { Settlement } from '../message/settlement.ts'
 import type { SessionContext } from '../publish/session-context.ts'
@@ -39,6 +40,8 @@ export interface SettleCallbacks {
    * frame carries it, so that the cluster can forget those outcomes.
    */
   seen(): number
+  /** Sends a query on behalf of a handler, for `message.childResults()`. */
+  readonly query: SendQuery
 }
 
 /** The size of one item (a range of settles) in a settle frame, without the text of its error and its job report. */
@@ -84,6 +87,10 @@ export class SettleSender {
     this.#callbacks = callbacks
     this.#context = context
     this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
+  }
+
+  get query(): SendQuery {
+    return this.#callbacks.query
   }
 
   /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */

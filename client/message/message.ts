@@ -6,7 +6,8 @@ import type { DeadLetterNotice, DeathReason, IncomingDelivery } from '../../wire
 import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { defaults } from '../../wire/limits.ts'
-import type { Headers } from '../../wire/message/message.ts'
+import { decodeMessage, type Headers } from '../../wire/message/message.ts'
+import { childError } from '../../wire/model/flow.ts'
 import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { defined, delay, isOptions } from '../base/options.ts'
@@ -38,7 +39,7 @@ export interface DeadLetter {
   readonly queue: string
   /**
    * - `rejected`: a consumer rejected the message.
-   * - `failed`: it reached the queue's `maxAttempts`.
+   * - `failed`: it reached the queue's `maxAttempts`, or its `child` in a flow did not complete.
    * - `expired`: its time to live ended.
    * - `length`: the queue was over its length limit.
    */
@@ -55,6 +56,8 @@ export interface DeadLetter {
   readonly errorName?: string
   /** The stack trace of that error, up to 4,096 characters. */
   readonly errorStack?: string
+  /** For a parent in a flow: the child because of which it has failed. */
+  readonly child?: { readonly id: string; readonly queue: string }
 }
 
 /**
@@ -148,9 +151,11 @@ export interface Message<T = unknown> {
    * optional in this type, so that an application's tests can build messages without it.
    */
   progress?(value: unknown): Promise<void>
+  /** Returns the results of the job's children, as `JobMessage` describes. It is optional like `progress`. */
+  childResults?<R = Body>(): Promise<R[]>
 }
 
-/** A message as a handler gets it: a `Message` whose method `progress` is always present. */
+/** A message as a handler gets it: a `Message` whose methods `progress` and `childResults` are always present. */
 export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
   /**
    * Reports the progress of the job, which `queue.job` shows until this delivery ends. The value can be anything that a
@@ -159,6 +164,15 @@ export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
    * `Validation` or `PayloadTooLarge` for a value that cannot be sent.
    */
   progress(value: P): Promise<void>
+  /**
+   * Returns the results of the job's children in a flow, in the order of `children`. The array is empty for a message
+   * without children. With `onChildFailure: 'continue'`, a failed child's result is undefined.
+   *
+   * Rejects with `ResultOmitted` if a result could not be stored, and with `NoResult` after the message was
+   * acknowledged. For a dead letter or a redriven parent, it rejects with `Remote` while a child is failed, and with
+   * `Precondition` while a child has not ended.
+   */
+  childResults<R = Body>(): Promise<R[]>
 }
 
 /** The lease and backoff settings of a consumer or subscription. */
@@ -196,6 +210,7 @@ export interface DeliveryHolder {
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a job's progress or result to the cluster, without settling the delivery. */
   report(delivery: Delivery, report: JobReport): Promise<void>
+  childResults(delivery: Delivery): Promise<unknown[]>
   /**
    * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
    * no results.
@@ -273,7 +288,7 @@ export class Delivery extends LazyContent implements JobMessage {
   isStartReported = false
 
   static {
-    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend', 'progress'])
+    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend', 'progress', 'childResults'])
   }
 
   constructor(row: IncomingDelivery, holder: DeliveryHolder) {
@@ -311,7 +326,7 @@ export class Delivery extends LazyContent implements JobMessage {
   }
 
   get deadLetters(): readonly DeadLetter[] {
-    return deadLettersOf(this.row.deaths)
+    return deadLettersOf(this.row.deaths, this.#idPrefix)
   }
 
   get key(): string | undefined {
@@ -387,6 +402,11 @@ export class Delivery extends LazyContent implements JobMessage {
     })
     const send = () => this.#progress!.add(reportOf(this.row, ReportKind.progress, value))
     return this.#attempt('progress', send, undefined)
+  }
+
+  async childResults<R>(): Promise<R[]> {
+    const isParent = decodeMessage(this.row.message).properties?.childCount !== undefined
+    return isParent ? ((await this.holder.childResults(this)) as R[]) : []
   }
 
   /** Settles the message with a settlement that the SDK or an adapter has built, which may have any `SettleOutcome`. */
@@ -495,9 +515,16 @@ export class Delivery extends LazyContent implements JobMessage {
 }
 
 /** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
-export function deadLettersOf(deaths: readonly DeadLetterNotice[] = []): DeadLetter[] {
-  return deaths.map(({ queue, reason, attempts, count, wallMs, error, errorName, errorStack }) => {
-    return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...defined({ error, errorName, errorStack }) }
+export function deadLettersOf(deaths: readonly DeadLetterNotice[] | undefined, idPrefix: string): DeadLetter[] {
+  return (deaths ?? []).map(({ queue, reason, attempts, count, wallMs, error, errorName, errorStack, child }) => {
+    const cause =
+      child === undefined
+        ? defined({ error, errorName, errorStack })
+        : {
+            ...childError(child, idPrefix),
+            child: { id: `${idPrefix}${child.session}-${child.sequence}`, queue: child.queue },
+          }
+    return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...cause }
   })
 }
 
@@ -549,4 +576,7 @@ export class RequestReplyMessage extends LazyContent implements JobMessage {
   async reject(): Promise<void> {}
   async extend(): Promise<void> {}
   async progress(): Promise<void> {}
+  async childResults(): Promise<never[]> {
+    return []
+  }
 }

@@ -31,6 +31,8 @@ export interface TransactionContent {
   readonly keys: readonly string[]
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
+  /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root is one. */
+  readonly isFlow?: boolean
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
    * the reason in that case.
@@ -83,6 +85,9 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   /** The log index and position of the transaction's first message, if the cluster reports them (`PositionAck`). */
   #location: Result | undefined
   #isDecided = false
+  readonly #isFlow: boolean
+  #isDuplicate = false
+  #missingIds: number
 
   constructor(identity: SessionIdentity, content: TransactionContent, charge: number, deadlineMs: number) {
     super(charge, deadlineMs)
@@ -90,6 +95,8 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
     this.#messages = content.messages
     this.#onDecided = content.decided
     this.builder = content.builder
+    this.#isFlow = content.isFlow === true
+    this.#missingIds = content.builder.count
     this.#ids = new Array(content.builder.count).fill(undefined)
     this.parts = this.#ids.map((_, index) => new Part(this, index))
   }
@@ -100,13 +107,19 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
 
   /** Records that the message at this index was applied, and with it the whole transaction. */
   applied(index: number, sequence: number, result: Result | undefined): void {
+    if (this.#ids[index] === undefined) this.#missingIds--
+    if (this.#isFlow && result?.session !== undefined) this.#isDuplicate = true
     this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
     if (result?.index !== undefined) this.#location = { index: result.index, position: result.position! }
     // The outcomes of deduplicated messages arrive before the confirmation of the others. So the transaction resolves
     // only once every message has its id.
-    if (this.#isDecided || this.#ids.includes(undefined)) return
+    if (this.#isDecided || this.#missingIds > 0) return
     this.#decide(undefined)
-    this.succeed({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#location })
+    this.succeed({
+      ids: this.#ids.slice(0, this.#messages) as string[],
+      ...this.#location,
+      ...(this.#isDuplicate && { duplicate: true }),
+    })
   }
 
   /** Called when the cluster has rejected the transaction, or has lost the session. */

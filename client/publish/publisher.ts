@@ -8,6 +8,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
+import { FLOWS_VERSION } from '../../wire/model/flow.ts'
 import {
   checkDestination,
   checkQueueName,
@@ -217,7 +218,9 @@ export class Publisher {
         ? this.#untilReported(reported)
         : content.newFeature !== undefined
           ? this.#untilInForce(STREAMS_VERSION, `${content.newFeature} in transactions`)
-          : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+          : content.isFlow
+            ? this.#untilInForce(FLOWS_VERSION, 'flows')
+            : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
       this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))

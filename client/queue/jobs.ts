@@ -5,11 +5,13 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
+import { childError, FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { type JobRow, LISTED_JOBS_MAX, RESULTS_VERSION } from '../../wire/model/job.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
+import { type FlowStatus, readFlow } from '../message/flow-reads.ts'
 import type { Body } from '../message/message.ts'
 import { type StandardSchema, validateBody } from '../message/schema.ts'
 import type { Session } from '../session.ts'
@@ -145,6 +147,15 @@ export class JobQueries {
     throw new MeshError('Timeout', cause === undefined ? problem : `${problem}; ${cause.message}`, { cause })
   }
 
+  async flowOf(id: string, options: CallOptions | undefined): Promise<FlowStatus | undefined> {
+    rejectUnknown('flowOf', options, ['signal'], 'second')
+    const { machineVersion, requests, settles } = this.#session
+    const signal = options?.signal
+    await machineVersion.until(FLOWS_VERSION, 'flows', this.#settings.publishTimeoutMs, signal)
+    const job = { ...this.#read(id), queue: this.queue, idPrefix: settles.idPrefix }
+    return await readFlow((what, fields) => requests.query(what, { ...fields, consistent: true }, { signal }), job)
+  }
+
   async #idOf(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<string> {
     const call = new SingleMessageCall(this.queue, this.#session, timeoutMs, timeoutMs)
     const locate = async () => (await call.get({ dedupId }, { signal }, 'result'))[0]
@@ -206,8 +217,9 @@ function isDedupId(selector: MessageSelector): selector is Exclude<MessageSelect
   return Object(selector).dedupId !== undefined
 }
 
-function jobOf({ session, sequence, state, attempt, wallMs, value, omitted }: JobRow, idPrefix: string): Job {
+function jobOf({ session, sequence, state, attempt, wallMs, value, omitted, child }: JobRow, idPrefix: string): Job {
   const job = { id: `${idPrefix}${session}-${sequence}`, state, attempt, timestamp: new Date(wallMs) }
+  if (child !== undefined) return { ...job, ...childError(child, idPrefix) }
   if (value === undefined) return omitted === undefined ? job : { ...job, omitted }
   try {
     const decoded = decodeBody(decodeMessage(value).body)
@@ -234,7 +246,7 @@ function resultOf({ id, state, attempt, result, error, errorName, errorStack, om
     if (why === undefined) return result
     throw new MeshError('ResultOmitted', `the job ${id} has completed, but its result is not available: ${why}`)
   }
-  const what = `the job ${id} ${state === 'failed' ? 'has failed' : 'was rejected'} in attempt ${attempt}`
+  const what = `the job ${id} ${state === 'failed' ? 'has failed' : 'was rejected'}${attempt > 0 ? ` in attempt ${attempt}` : ''}`
   if (error === undefined) {
     throw new MeshError('Remote', why ? `${what}, and its error is not available: ${why}` : `${what}, without an error`)
   }

@@ -18,6 +18,7 @@ import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import { deeplyDefined, integer, rejectUnknown, type Settings } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
+import type { FlowStatus } from '../message/flow-reads.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import { checkSchema, type StandardSchema } from '../message/schema.ts'
@@ -74,6 +75,8 @@ export interface Purged {
   readonly ready: number
   /** The number of deleted delayed messages. */
   readonly delayed: number
+  /** The number of deleted parents that waited for their children in a flow. Undefined if there were none. */
+  readonly blocked?: number
 }
 
 /** The number of dead letters with one origin and one reason. */
@@ -238,7 +241,7 @@ export class Queue<
   }
 
   /**
-   * Deletes the ready and delayed messages, and resolves with their numbers. Messages in flight stay. Rejects with
+   * Deletes the ready, delayed and blocked messages, and resolves with their numbers. Messages in flight stay. Rejects with
    * `NotFound` if there is no such queue.
    */
   async purge(options?: CallOptions): Promise<Purged> {
@@ -364,6 +367,14 @@ export class Queue<
    */
   async status(id: MessageSelector, options?: CallOptions): Promise<JobStatus<Output, Progress>> {
     return await statusOf(this.#jobs(), id, options, this.#session, this.#settings)
+  }
+
+  /**
+   * Returns the flow that a job of this queue belongs to, as a tree from its root, with the state of each job. Undefined
+   * if the message is not part of a flow, or the flow has ended.
+   */
+  async flowOf(id: string, options?: CallOptions): Promise<FlowStatus | undefined> {
+    return await this.#jobs().flowOf(id, options)
   }
 
   /**

@@ -15,8 +15,11 @@ import type { QueueStats } from './stats.ts'
 /** The result of `queue.status`. */
 export interface JobStatus<R = Body, P = Body>
   extends Pick<Job<R, P>, 'progress' | 'result' | 'errorName' | 'errorStack' | 'omitted'> {
-  /** `unknown`: there is neither the message, nor its result, nor its dead letter. */
-  readonly state: 'waiting' | 'delayed' | 'running' | 'completed' | 'failed' | 'unknown'
+  /**
+   * `blocked`: the job waits for its children in a flow. `unknown`: there is neither the message, nor its result, nor
+   * its dead letter.
+   */
+  readonly state: 'waiting' | 'delayed' | 'blocked' | 'running' | 'completed' | 'failed' | 'unknown'
   /** The id of the message, unless the state is `unknown`. */
   readonly id?: string
   /** The number of the next, present or last delivery, starting at 1. It is 0 if the job has failed without one. */
@@ -29,7 +32,7 @@ export interface JobStatus<R = Body, P = Body>
   readonly error?: string
 }
 
-const states = { ready: 'waiting', delayed: 'delayed', 'in-flight': 'running' } as const
+const states = { ready: 'waiting', delayed: 'delayed', blocked: 'blocked', 'in-flight': 'running' } as const
 
 export async function statusOf(
   jobs: JobQueries,

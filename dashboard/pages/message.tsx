@@ -2,6 +2,7 @@
 
 import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
 import { MeshError } from '../../client/browser.ts'
+import { FlowTree } from '../flows/flow-tree.tsx'
 import { bytes, count, moment } from '../format.ts'
 import { bodyText, decodingError, valueText } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
@@ -22,7 +23,7 @@ const absences: Readonly<Record<MessageWhereabouts['state'], string>> = {
   unknown: 'No queue has a message with this id. Streams are not searched.',
 }
 
-const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight' } as const
+const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight', blocked: 'blocked by children' } as const
 
 export function MessagePage({ route }: PageProps) {
   const client = useClient()
@@ -63,6 +64,7 @@ export function MessagePage({ route }: PageProps) {
           </Detail>
         </dl>
       )}
+      {copy !== undefined && message !== undefined && <FlowTree queue={copy.queue} id={message.id} />}
       {message !== undefined && <Content message={message} />}
     </>
   )

@@ -15,6 +15,7 @@ const helps = {
   ready: 'Messages ready for delivery',
   unsettled: 'Messages in flight: delivered and not yet settled',
   delayed: 'Delayed messages',
+  blocked: 'Parents in flows that wait for their children',
   consumers: 'Consumers of the queue',
 } as const
 type Sum = Record<keyof typeof helps, number>
@@ -25,6 +26,7 @@ const gaugesOf = {
   messages_unsettled: 'unsettled',
   messages_unacked: 'unsettled',
   messages_delayed: 'delayed',
+  messages_blocked: 'blocked',
   consumers: 'consumers',
 } as const
 
@@ -111,25 +113,26 @@ async function survey(queues: Iterable<QueueMetrics>, seriesMax: number): Promis
     deepest.sort((a, b) => depthOf(b) - depthOf(a) || (a.queue.name < b.queue.name ? -1 : 1))
     deepest.length = Math.min(deepest.length, seriesMax)
   }
-  const sum: Sum = { ready: 0, unsettled: 0, delayed: 0, consumers: 0 }
+  const sum: Sum = { ready: 0, unsettled: 0, delayed: 0, blocked: 0, consumers: 0 }
   let count = 0
   let paused = 0
   let deadLetters = 0
   await inSlices(systemClock, queues, (queue) => {
-    const { ready, unsettled, delayed, consumers } = queue
+    const { ready, unsettled, delayed, blocked = 0, consumers } = queue
     count += 1
     if (queue.isPaused) paused += 1
     deadLetters += queue.deadLetters
     sum.ready += ready
     sum.unsettled += unsettled
     sum.delayed += delayed
+    sum.blocked += blocked
     sum.consumers += consumers
-    if (deepest.push({ queue, stats: { ready, unsettled, delayed, consumers } }) > 2 * seriesMax) cut()
+    if (deepest.push({ queue, stats: { ready, unsettled, delayed, blocked, consumers } }) > 2 * seriesMax) cut()
   })
   cut()
   return { deepest, count, paused, deadLetters, sum }
 }
 
-function depthOf({ stats: { ready, unsettled, delayed } }: QueueReading): number {
-  return ready + unsettled + delayed
+function depthOf({ stats: { ready, unsettled, delayed, blocked } }: QueueReading): number {
+  return ready + unsettled + delayed + blocked
 }

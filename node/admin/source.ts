@@ -163,6 +163,8 @@ export interface QueueMetrics {
   readonly unsettled: number
   /** Messages that wait for a delay to end. */
   readonly delayed: number
+  /** Parents in flows that wait for their children. */
+  readonly blocked?: number
   readonly consumers: number
   /** An operator has paused delivery from the queue. */
   readonly isPaused: boolean

@@ -109,7 +109,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     },
   )
   const stats = machine.queues.names().map((name) => machine.queues.stats(name)!)
-  const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
+  const messages = stats.reduce((sum, { ready, delayed, blocked = 0 }) => sum + ready + delayed + blocked, 0)
   const madeAt = new Date(info.madeAtMs)
   return {
     node: id,

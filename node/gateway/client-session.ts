@@ -157,6 +157,7 @@ export class ClientSession {
       case FrameKind.publish:
       case FrameKind.batch:
       case FrameKind.pipeline:
+      case FrameKind.flow:
       case FrameKind.control:
       case FrameKind.settle:
         return this.#submit(frame)

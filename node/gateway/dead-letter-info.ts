@@ -2,6 +2,7 @@
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
+import { childError } from '../../wire/model/flow.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
 
 /**
@@ -16,6 +17,7 @@ export function deadLetterInfo(
   const { topic, exchange } = from === undefined ? (published ?? {}) : deliveredDestination(from)
   return {
     ...death,
+    ...(death.child && childError(death.child)),
     ...(error as Pick<DeadLetterNotice, keyof HandlerError> | undefined),
     ...(topic !== undefined && { topic }),
     ...(exchange !== undefined && { exchange }),

@@ -178,7 +178,7 @@ export class DeliveryPump {
         firstDelivery + first,
         deliveries,
         fence,
-        bindings.queues.keepsResults(consumer),
+        bindings.queues.keepsResults(effect),
       )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)

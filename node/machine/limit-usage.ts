@@ -17,6 +17,7 @@ const counters: Readonly<Record<LimitName, (state: State) => number>> = {
   storeKeys: ({ usage }) => usage.cluster.keys,
   storeBytes: ({ usage }) => usage.cluster.storeBytes,
   dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids,
+  flowJobs: ({ flows }) => flows.jobs,
   ...protocolUsage,
 }
 

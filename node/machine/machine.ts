@@ -30,6 +30,7 @@ import { DryRun } from './dry-run.ts'
 import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
+import { continueFlows } from './lifecycle/flows.ts'
 import { beginMigration } from './lifecycle/migration.ts'
 import { forgetObjects } from './lifecycle/offloading.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
@@ -104,6 +105,7 @@ export class Machine {
       applyFrame(context, this.#group, entry, data)
       continueWork(context)
     }
+    continueFlows(context)
     dispatch(context)
     settleArrivals(context)
     const postponedGroups = refillGroups(context)
@@ -185,6 +187,7 @@ export class Machine {
   nextTimerMs(): number | undefined {
     const { work, dirtyQueues, timers, waits, timeMs } = this.#state
     if (work.size > 0 || dirtyQueues.size > 0 || this.#state.bucket.isReleasing) return timeMs
+    if (this.#state.flows.due.first !== undefined) return timeMs
     const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }

@@ -10,6 +10,7 @@ import { viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { clusterLimits, type LimitName } from '../../wire/model/cluster-limits.ts'
 import type { Operation } from '../../wire/redis/operations.ts'
+import { flowFrame } from './flows/frames.ts'
 import { producerScene } from './kafka/producers/scene.ts'
 import { pipelineFrame } from './redis/client.ts'
 import { encodeFrame, entryOf, type TestFrame } from './support/frames.ts'
@@ -117,6 +118,11 @@ const fillers = {
       const attributes = items.map((i) => ({ dedupId: nameOf(i), dedupMs: 60_000 }))
       return apply({ ...client.publishFrame(...items.map(() => 'topic')), attributes })
     },
+  },
+  flowJobs: {
+    perEntry: 100,
+    prepare: ({ client }) => client.queue('q', 'topic'),
+    add: ({ client, apply }, { length }) => apply(flowFrame(client, 'q', Array(length - 1).fill('q'))),
   },
   consumerGroups: {
     perEntry: 100,

@@ -1,6 +1,6 @@
 /**
- * The fields that the header of a log frame has in the three kinds of frames with messages: publish frames, batches and
- * pipelines (publish.ts).
+ * The fields that the header of a log frame has in the four kinds of frames with messages: publish frames, batches,
+ * pipelines and flows (publish.ts).
  *
  *     tableBytes: bits 0 to 20: bytes of the topics | bits 21 to 30: attribute bits | bit 31: the frame is atomic
  *
@@ -13,7 +13,11 @@
 import { FrameKind, type FrameStamp, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
 
-export type PublishKind = typeof FrameKind.publish | typeof FrameKind.batch | typeof FrameKind.pipeline
+export type PublishKind =
+  | typeof FrameKind.publish
+  | typeof FrameKind.batch
+  | typeof FrameKind.pipeline
+  | typeof FrameKind.flow
 
 /** The version of log frames that have an extended header. */
 const EXTENDED_FRAME_VERSION = 2
@@ -47,7 +51,9 @@ interface PublishFields {
 }
 
 export function isPublishKind(kind: number | undefined): kind is PublishKind {
-  return kind === FrameKind.publish || kind === FrameKind.batch || kind === FrameKind.pipeline
+  return (
+    kind === FrameKind.publish || kind === FrameKind.batch || kind === FrameKind.pipeline || kind === FrameKind.flow
+  )
 }
 
 /** The size of the header that `writePublishHeader` writes. */

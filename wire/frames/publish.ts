@@ -1,6 +1,6 @@
 /**
  * Publish frames: messages of one session with consecutive sequences. Batches (batch.ts) and pipelines (pipeline.ts)
- * have the same layout under kinds of their own.
+ * have the same layout under kinds of their own, and so do flows (flow.ts).
  *
  *     header (publish-header.ts) | topics: (u16 length, UTF-8)* | u16[count] topic of each message
  *            | u32[count] end of each message | attributes (wire/message/attributes.ts) | section | messages
@@ -28,6 +28,7 @@ import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { type BatchHeader, encodeBatchHeader, readBatchHeader } from './batch.ts'
 import type { HandlerError } from './error-table.ts'
+import { encodeFlowShape, type JobShape, readFlowShape } from './flow.ts'
 import {
   ATOMIC_BIT,
   columns,
@@ -80,12 +81,15 @@ export class PublishFrameBuilder {
 
   /**
    * `section` sets the kind of frame: a list of deliveries makes a transaction, a batch header makes a batch, and bytes
-   * from `encodePipeline` make a pipeline.
+   * from `encodePipeline` make a pipeline. `flow` makes a flow.
    */
-  constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array) {
+  constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array | { readonly flow: readonly JobShape[] }) {
     if (section instanceof Uint8Array) {
       this.#kind = FrameKind.pipeline
       this.#section = section
+    } else if (section !== undefined && 'flow' in section) {
+      this.#kind = FrameKind.flow
+      this.#section = encodeFlowShape(section.flow)
     } else if (section !== undefined && 'partition' in section) {
       this.#kind = FrameKind.batch
       this.#section = encodeBatchHeader(section)
@@ -206,7 +210,7 @@ export class PublishFrameBuilder {
  * pipeline's operations. In a malformed frame the range may be out of bounds. Never throws.
  */
 function sectionOf(view: DataView, at: number, kind: number): Section {
-  if (kind !== FrameKind.batch && kind !== FrameKind.pipeline) {
+  if (kind !== FrameKind.batch && kind !== FrameKind.pipeline && kind !== FrameKind.flow) {
     return markedSection(view, at) ?? { kind: FrameKind.publish, start: at, end: acksEnd(view, at) }
   }
   const start = at + SECTION_LENGTH_BYTES
@@ -297,6 +301,11 @@ export class PublishFrame {
   /** The encoded Redis transactions of a pipeline. Use it only on a pipeline that was validated. */
   get pipeline(): Uint8Array {
     return this.#bytes.subarray(this.#section!.start, this.#messages)
+  }
+
+  /** The tree of a flow frame that was validated. Undefined if the tree is invalid. */
+  get flow(): JobShape[] | undefined {
+    return readFlowShape(this.#bytes.subarray(this.#section!.start, this.#messages), this.count)
   }
 
   /** The header of a Kafka batch. Undefined if the frame is no batch, or if that header is invalid. */

@@ -44,8 +44,8 @@ export function markedSection(view: DataView, at: number): Section | undefined {
 
 /**
  * Converts a frame with an extended header, such as a Kafka batch, to the form that machine version 5 reads. The copy
- * is never longer. Returns undefined if the frame is a stored batch, has a newer attribute, or is too malformed to
- * convert. Never throws.
+ * is never longer. Returns undefined if the frame is a flow or a stored batch, has a newer attribute, or is too
+ * malformed to convert. Never throws.
  */
 export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   const view = viewOf(frame)
@@ -55,7 +55,7 @@ export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   const topicsAt = publishHeader.topicsAt(view, 0)
   const topicBytes = publishHeader.topicBytes(view, 0)
   const attributeBits = publishHeader.attributeBits(view, 0)
-  if (attributeBits > attributeBitsIn(5)) return undefined
+  if (kind === FrameKind.flow || attributeBits > attributeBitsIn(5)) return undefined
   const sectionAt = new AttributeReader(frame, view, topicsAt + topicBytes + ROW_BYTES * count, count, attributeBits)
     .end
   if (sectionAt + (kind === FrameKind.publish ? 0 : WORD_BYTES) > frame.length) return undefined

@@ -5,6 +5,7 @@
  */
 import { limits } from '../limits.ts'
 import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
+import { flowOutcomes } from '../model/flow.ts'
 import { HAS_HISTORY } from './layout.ts'
 import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
 
@@ -69,11 +70,16 @@ export function allDeadLetterRecords<Later extends readonly DeadLetterNotice[] |
 }
 
 function isNotice(death: DeadLetterNotice): boolean {
-  const { queue, reason, attempts, count, wallMs, firstWallMs = wallMs } = death
+  const { queue, reason, attempts, child, count, wallMs, firstWallMs = wallMs } = death
   const texts = [death.topic, death.exchange, death.error, death.errorName, death.errorStack]
   return (
     typeof queue === 'string' &&
     deathReasons.includes(reason) &&
+    (child === undefined ||
+      (isCount(child.session) &&
+        isCount(child.sequence) &&
+        typeof child.queue === 'string' &&
+        flowOutcomes.includes(child.outcome))) &&
     [attempts, count].every(isCount) &&
     [wallMs, firstWallMs].every((ms) => typeof ms === 'number' && new Date(ms).getTime() >= 0) &&
     texts.every((text) => text === undefined || typeof text === 'string')

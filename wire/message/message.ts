@@ -21,6 +21,8 @@ export interface MessageProperties {
   readonly contentType?: string
   /** The due time of the schedule's run that has published the message. Wall clock, milliseconds. */
   readonly scheduledFor?: number
+  /** The number of children of a parent in a flow. It tells a parent whose flow is gone from a job without children. */
+  readonly childCount?: number
 }
 
 /**

@@ -1,5 +1,7 @@
 /** A message as nodes send it to clients, with its dead-letter records and the errors of its handlers. */
 
+import type { FailedChild } from './flow.ts'
+
 /** Why a handler failed or rejected a message. */
 export interface HandlerError {
   /** The error's message. */
@@ -47,6 +49,8 @@ export interface DeadLetterNotice {
   /** The name of that error's class, and its stack trace, if the handler's client has sent them. */
   readonly errorName?: string
   readonly errorStack?: string
+  /** Set if the job is a parent in a flow, and has failed because of this child. */
+  readonly child?: FailedChild
 }
 
 export interface OutgoingDelivery {

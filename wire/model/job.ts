@@ -1,5 +1,7 @@
 /** Jobs: the messages of a queue with the setting `results`, as nodes describe them to clients. */
 
+import type { FailedChild } from './flow.ts'
+
 /** The machine version that introduced the queue setting `results`, which stores the results of jobs. */
 export const RESULTS_VERSION = 5
 
@@ -35,4 +37,6 @@ export interface JobRow {
   readonly value?: Uint8Array
   /** Why the job's value is missing. `unreadable` means that the node could not read the value from its log. */
   readonly omitted?: Omission | 'unreadable'
+  /** Set if the job is a parent in a flow, and has failed because of this child. */
+  readonly child?: FailedChild
 }

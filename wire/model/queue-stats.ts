@@ -26,6 +26,8 @@ export interface BaseQueueStats {
   readonly unsettled: number
   /** The number of delayed messages, which are not due yet. */
   readonly delayed: number
+  /** The number of parents in flows that wait for their children. Undefined if there are none. */
+  readonly blocked?: number
   /**
    * The number of consumers whose clients are connected or have only just disconnected. Calls of `receive` do not
    * count.

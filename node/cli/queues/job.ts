@@ -1,6 +1,6 @@
 /** `meshmq job`: the progress and the results of the jobs of a queue that keeps results. */
 import type { Command } from 'commander'
-import type { Job } from '../../../client/index.ts'
+import type { FlowStatus, Job } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
@@ -34,13 +34,18 @@ export function addJobCommands(program: Command): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job show renders qm2x9k4c-0-40960-17'))
   addSessionOptions(show).action(showJob)
-  const status = add('status', 'show whether a job is waiting, delayed, running, completed, failed or unknown')
+  const status = add('status', 'show whether a job is waiting, delayed, blocked, running, completed, failed or unknown')
     .argument('<id>', 'id of the message')
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job status renders qm2x9k4c-0-40960-17'))
   addSessionOptions(status).action(async (name: string, id: string, options: JobOptions) =>
     printFields(await withClient(options, (client) => client.queue(name).status(id)), options),
   )
+  const flow = add('flow', 'show the flow that a job belongs to as a tree, with the state of each job')
+    .argument('<id>', 'id of the message')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq job flow reports qm2x9k4c-0-40960-17'))
+  addSessionOptions(flow).action(showFlow)
   const result = add('result', 'wait until a job has ended, and print its result; fails if the job has failed')
     .argument('<id>', 'id of the message')
     .option('--wait <duration>', 'how long to wait', parseDuration(1, limits.ageMsMax), DEFAULT_WAIT_MS)
@@ -66,6 +71,17 @@ async function showJob(name: string, id: string, options: JobOptions): Promise<v
   const job = await withClient(options, (client) => client.queue(name).job(id))
   if (job === undefined) throw new MeshError('NotFound', `the queue '${name}' neither runs ${id} nor has its result`)
   await printFields(job, options)
+}
+
+async function showFlow(name: string, id: string, options: JobOptions): Promise<void> {
+  const root = await withClient(options, (client) => client.queue(name).flowOf(id))
+  if (root === undefined) throw new MeshError('NotFound', `the queue '${name}' has no job ${id} in a flow`)
+  await (options.json ? printJson(root) : printLine(treeLines(root, '').join('\n')))
+}
+
+function treeLines({ id, queue = '(hidden)', state, reason, children }: FlowStatus, indent: string): string[] {
+  const line = `${indent}${id}  ${queue}  ${state}${reason === undefined || reason === state ? '' : ` (${reason})`}`
+  return [line, ...children.flatMap((child) => treeLines(child, `${indent}  `))]
 }
 
 function printFields(job: object, { json }: JobOptions): Promise<void> {

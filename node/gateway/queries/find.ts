@@ -165,7 +165,13 @@ export function has({ first, count }: SentFrame, sequence: number): boolean {
   return sequence >= first && sequence < first + count
 }
 
-const PUBLISHING_KINDS: readonly number[] = [FrameKind.publish, FrameKind.batch, FrameKind.pipeline, FrameKind.fire]
+const PUBLISHING_KINDS: readonly number[] = [
+  FrameKind.publish,
+  FrameKind.batch,
+  FrameKind.pipeline,
+  FrameKind.flow,
+  FrameKind.fire,
+]
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
 /** Returns the frames of the log entry that hold messages published by one of these sessions or schedules. */

@@ -134,9 +134,9 @@ async function begin(
     }
   }
   // Skip the binary search of the log for a short queue, which refers to fewer entries than that search may read.
-  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queues.get(name) ?? {}
+  const { ready = 0, delayed = 0, unsettled = 0, blocked = 0 } = machine.queues.get(name) ?? {}
   return {
-    from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
+    from: ready + delayed + unsettled + blocked <= PROBES_MAX ? 1 : 0,
     to: machine.appliedIndex,
     skipped: 0,
     ids: [...ids.values()],

@@ -50,6 +50,7 @@ import {
 import type { Queue, Route, Session } from '../state/state.ts'
 import { payerOf, paysForDisk } from '../state/usage/payers.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
+import { applyFlow } from './flow.ts'
 import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
@@ -82,6 +83,7 @@ export function applyPublish(
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
+    if (frame!.kind === FrameKind.flow) return applyFlow(context, session, to, frame!, from)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)

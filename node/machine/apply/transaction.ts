@@ -4,6 +4,7 @@
  * transaction has one outcome, at its first sequence number, and uses up all of its sequence numbers.
  */
 
+import { FrameKind } from '../../../wire/frame.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
@@ -113,8 +114,9 @@ function problemWith(session: Session, acks: readonly ReadDeliveryAck[]): Reject
 /**
  * Validates the messages in order, each as if those before it were stored. Returns the first rejection, or the
  * validated messages. Undefined stands for the placeholder message of a transaction that publishes nothing.
+ * If the root of a flow is a duplicate, only the root is returned.
  */
-function validate(
+export function validate(
   context: ApplyContext,
   session: Session,
   frame: PublishFrame,
@@ -141,7 +143,7 @@ function validate(
     const attributes = frame.attributesOf(i)
     const routed = 'code' in found ? found : appendRoute(state, session, found, destination, attributes)
     if ('code' in routed) {
-      rejection = inTransaction(routed, i)
+      rejection = inFrame(frame, routed, i)
       cost += found.cost ?? 0
       break
     }
@@ -157,6 +159,7 @@ function validate(
       name && (state.dedup.find(name, state.timeMs) ?? (routed.dedupScope === undefined ? earlier : undefined))
     const isRetained = name !== undefined && earlier === undefined && retainsId(routed) && Boolean(attributes!.dedupMs)
     messages.push({ routed, attributes, name: isRetained ? name : undefined, original })
+    if (original !== undefined && frame.kind === FrameKind.flow) break
     if (original !== undefined) continue
     if (isRetained) {
       own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
@@ -166,12 +169,13 @@ function validate(
       rejectionOf(state, routed, destination, attributes) ??
       keys.reserve(routed, frame, i, attributes, isLater(state, attributes)) ??
       capacity.reserve(routed, frame.countedSize(i), isLater(state, attributes))
-    rejection = problem && inTransaction(problem, i)
+    rejection = problem && inFrame(frame, problem, i)
   }
   context.routing -= cost
   return rejection ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
 }
 
-function inTransaction({ code, message, result }: Rejection, i: number): Rejection {
-  return { code, message: `message ${i + 1} of the transaction: ${message}`, ...(result && { result }) }
+function inFrame({ kind }: PublishFrame, { code, message, result }: Rejection, i: number): Rejection {
+  const which = kind === FrameKind.flow ? `job ${i + 1} of the flow` : `message ${i + 1} of the transaction`
+  return { code, message: `${which}: ${message}`, ...(result && { result }) }
 }

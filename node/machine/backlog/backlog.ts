@@ -45,6 +45,8 @@ export interface CapturedUnkeyed extends CapturedDelayed {
   readonly lists: readonly CapturedList[]
   /** Possible poison messages (`isPossiblePoison`), which are delivered in isolation. */
   readonly possiblePoison: readonly SortedMessages[]
+  /** Parents in flows that wait for their children. */
+  readonly blocked: SortedMessages | undefined
 }
 
 /** A copy of the delayed messages of a backlog. */
@@ -99,11 +101,13 @@ export class Backlog {
   #unrouted = 0
   /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
+  /** Parents in flows that wait for their children. Undefined if the queue never had one, as is usual. */
+  #blocked: SortedMessages | undefined
   /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
   #charges: BacklogCharges | undefined
 
   get length(): number {
-    return this.ready + this.#possiblePoison.length + this.delayed
+    return this.ready + this.#possiblePoison.length + this.delayed + this.blocked
   }
 
   /**
@@ -162,6 +166,10 @@ export class Backlog {
   /** Number of ready messages that must be delivered in isolation. */
   get possiblePoison(): number {
     return this.#possiblePoison.length
+  }
+
+  get blocked(): number {
+    return this.#blocked?.length ?? 0
   }
 
   get delayed(): number {
@@ -337,6 +345,17 @@ export class Backlog {
   get next(): MessageRange | undefined {
     const [keyQueue, level] = [this.#keyed?.next, this.#firstLevel]
     return keyQueue !== undefined && precedes(keyQueue, level) ? keyQueue.head : level?.first
+  }
+
+  /** Holds parents in flows until their children have ended. */
+  block(range: MessageRange): void {
+    this.#blocked ??= new SortedMessages()
+    this.#blocked.push(0, this.#charge('delayed', range, 1))
+  }
+
+  findBlocked(wanted: MessageRange): Found | undefined {
+    const found = this.#blocked?.find(wanted, 0)
+    return found && this.#releasing('delayed', found)
   }
 
   /** Holds messages that were published with a delay until they are due. */
@@ -596,6 +615,7 @@ export class Backlog {
     this.#charges?.delayed.clear()
     for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, this.#charge('delayed', range, 1))
     this.#scheduled = undefined
+    this.#blocked = undefined
     this.clearReady()
   }
 
@@ -637,6 +657,7 @@ export class Backlog {
       ),
       // Possible poison messages were all delivered before, so only the requeued part of their lists has any.
       possiblePoison: this.#possiblePoison.capture().flatMap(({ returned }) => returned ?? []),
+      blocked: this.#blocked?.capture(),
       ...this.captureDelayed(),
     }
   }
@@ -653,11 +674,13 @@ export class Backlog {
   find(
     wanted: MessageRange,
     handle: MessageHandle,
-  ): ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' } & Found) | undefined {
+  ): ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' | 'blocked' } & Found) | undefined {
     const ready = afterRemoval(this.#findReady(wanted, handle), (range) => this.#countBytes(range, -1))
     if (ready !== undefined) return { is: 'ready', ...ready }
     const possiblePoison = this.#possiblePoison.find(handle.list, wanted)
     if (possiblePoison !== undefined) return { is: 'possiblePoison', ...this.#releasing('ready', possiblePoison) }
+    const blocked = this.findBlocked(wanted)
+    if (blocked !== undefined) return { is: 'blocked', ...blocked }
     const { dueMs = 0 } = handle
     const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
     if (retrying !== undefined) return { is: 'retrying', ...this.#releasing('delayed', retrying) }

@@ -462,6 +462,7 @@ export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean 
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
   if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
+  if (a.child?.session !== b.child?.session || a.child?.sequence !== b.child?.sequence) return false
   return a.pushedAt === b.pushedAt && isSameError(a.error, b.error)
 }
 

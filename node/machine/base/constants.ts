@@ -315,3 +315,12 @@ export const PRODUCER_EPOCH_MAX = 32_766
 
 /** Deleting a dead-letter queue may unset the `deadLetter` setting of at most this many queues that name it. */
 export const RELEASED_SOURCES_MAX = 10_000
+
+/** The work that one entry spends on failures and removals in flows. Passing a job costs one unit. */
+export const FLOW_WORK_PER_ENTRY_MAX = 16_384
+
+/** The cost of finding a job's message and taking it out of its list, in the unit of FLOW_WORK_PER_ENTRY_MAX. */
+export const FLOW_MESSAGE_WORK = 64
+
+/** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for each job of a new flow. */
+export const FLOW_JOB_ROUTING_COST = 32

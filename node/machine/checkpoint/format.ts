@@ -91,6 +91,10 @@ export const Section = {
   redrives: 23,
   pending: 24,
   scheduled: 25,
+  /** Parents in flows that wait for their children. Since machine version 6. */
+  blocked: 240,
+  /** The jobs of flows. Since machine version 6. */
+  flows: 241,
   dedup: 27,
   /** The queued messages that have an ordering key, grouped by key. */
   keyed: 31,

@@ -7,6 +7,7 @@ import { machineSections } from './machine.ts'
 import { policySections } from './policies.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
+import { finishFlows, flowSections } from './queues/flows.ts'
 import { messageSections } from './queues/messages.ts'
 import { finishQueues, queueSections } from './queues/queues.ts'
 import { resultSections } from './queues/results.ts'
@@ -30,6 +31,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...consumerSections,
   ...messageSections,
   ...resultSections,
+  ...flowSections,
   ...dedupSections,
   ...exchangeSections,
   ...policySections,
@@ -54,4 +56,5 @@ export function finishRestoration(restoration: Restoration): void {
   finishUsers(restoration)
   finishStreams(restoration)
   finishQueues(restoration)
+  finishFlows(restoration)
 }

@@ -256,7 +256,7 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
 
 function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
   const { ready, consumers } = countsWithUnread(state, queue)
-  const waiting = ready + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
+  const waiting = ready + queue.backlog.blocked + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
   const use =
     ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && waiting > 0 ? 'messages' : undefined
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
@@ -287,8 +287,9 @@ export const dropMessages = onQueue((context, queue, _session, { detached }) => 
   const { state } = context
   const { group } = queue
   const more = detached === true && state.rules.hasDetachedDeliveries && !purgeDetached(context, queue) && { more: 1 }
+  const { blocked } = queue.backlog
   const { ready, delayed } = purgeQueue(state, queue)
-  if (group === undefined) return { result: { ready, delayed, ...more } }
+  if (group === undefined) return { result: { ready, delayed, ...(blocked > 0 && { blocked }), ...more } }
   // The messages of an open transaction are confirmed after the purge, so the group must still get them.
   const ends = group.stream.partitions.map(({ stable, next }, number) =>
     state.rules.countsConfirmedMessages ? Math.max(stable, group.cursor.offsetOf(number)) : next,

@@ -24,7 +24,8 @@ import { type Queue, queuedCopies, type Route, type State } from '../state/state
 import { chargeInQueue, paysForDisk, rangesByCharge } from '../state/usage/payers.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
-import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
+import { afterEnqueue, block, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
+import { isBlocked } from './flows.ts'
 import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'
@@ -329,7 +330,9 @@ function storeRange(
   attributes: CommonAttributes | undefined,
 ): void {
   const { ttlMs, delayMs, deliverAtMs } = attributes ?? {}
-  if (!isLater(context.state, attributes)) enqueue(context, queue, range, ttlMs)
+  if (queue.flowJobs !== undefined && isBlocked(context.state.flows.at(queue, range)))
+    block(context.state, queue, range, ttlMs)
+  else if (!isLater(context.state, attributes)) enqueue(context, queue, range, ttlMs)
   else if (deliverAtMs === undefined) postpone(context.state, queue, range, delayMs!, ttlMs)
   else schedule(context.state, queue, range, deliverAtMs, ttlMs)
 }

@@ -29,6 +29,7 @@ import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { enqueue } from './enqueue.ts'
+import { finishJobs } from './flows.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
@@ -89,10 +90,13 @@ export function makeDeadLetters(
   reason: DeathReason,
   error: ErrorLocation | undefined,
   source?: MessageMetadata['source'],
+  child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
   const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
+  // A flow does not follow a dead letter that is republished, since that may have several copies.
+  if (route !== undefined) finishJobs(state, queue, range, reason)
   if (route !== undefined && 'drop' in route) return
   const to = route && deadLetterDestination(state, queue, route, range.metadata)
   const origin = state.rules.tracksTransfers && range.metadata?.isDead ? range.metadata.deaths[0]!.queue : undefined
@@ -103,6 +107,7 @@ export function makeDeadLetters(
     wallMs: state.wallMs,
     count: 1,
     ...(error && { error }),
+    ...(child && { child }),
     ...(to !== undefined && { to }),
     ...(origin !== undefined && { origin }),
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
@@ -117,6 +122,7 @@ export function makeDeadLetters(
     const named = route === undefined ? deadLetterQueue(state, queue, reason) : fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
+    if (route === undefined) finishJobs(state, queue, range, reason, targets.queues[0])
     if (targets.queues.length + targets.streams.length === 0) return
     state.totals.joined += range.count * targets.queues.length
     enqueueDead(context, queue, targets, range, metadata)
@@ -244,7 +250,8 @@ export function routeDeferred(context: ApplyContext, fallback: Queue, range: Mes
 export function expire(context: ApplyContext, queue: Queue, range: MessageRange): number {
   queue.settled += range.count
   context.state.totals.died += range.count
-  if (!settingOf(context.state, queue, 'deleteExpired')) makeDeadLetters(context, queue, range, 'expired', undefined)
+  if (settingOf(context.state, queue, 'deleteExpired')) finishJobs(context.state, queue, range, 'expired')
+  else makeDeadLetters(context, queue, range, 'expired', undefined)
   return range.count
 }
 

@@ -10,6 +10,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { enqueueDelayed, pendingMetadata } from './enqueue.ts'
+import { trackJobs } from './flows.ts'
 
 /** Returns why the `deliverAt` of a message is invalid. */
 export function scheduleRejection(
@@ -30,6 +31,7 @@ export function schedule(
   atMs: number,
   ttlMs: number | undefined,
 ): void {
+  trackJobs(state, queue, range, 'delayed', atMs)
   queue.backlog.schedule(withMetadata(range, pendingMetadata(range.metadata, ttlMs)), atMs)
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }

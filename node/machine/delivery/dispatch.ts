@@ -20,6 +20,7 @@ import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispa
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
+import { trackJobs } from './flows.ts'
 import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -414,6 +415,7 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
   const held = consumer.isSqsReceive ? withMetadata(range, withSqsReceive(metadata, state.wallMs)) : range
   consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
+  if (consumer.queue.flowJobs !== undefined) trackJobs(state, consumer.queue, range, 'running')
   if (metadata !== undefined) describeRows(batch, metadata, count)
   for (let i = 0; i < count; i++) {
     indexes.push(index)

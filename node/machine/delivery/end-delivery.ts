@@ -17,6 +17,7 @@ import { type Consumer, type Queue, type State, settingOf } from '../state/state
 import { retryBackoffMs } from './backoff.ts'
 import { DEAD_LETTERS, deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
+import { finishDeliveredJobs, trackJobs } from './flows.ts'
 import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */
@@ -86,6 +87,9 @@ export function removeDelivered(
   const isRejected = why === 'rejected' && context.state.rules.countsFailures
   if (consumer.jobs !== undefined && why !== 'dropped') {
     endJobs(context, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'rejected')
+  }
+  if (queue.flowJobs !== undefined && !isRejected) {
+    finishDeliveredJobs(context.state, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'removed')
   }
   for (let row = firstRow; isRejected && row < endRow; ) {
     const range = open.rangeAt(row, endRow)
@@ -238,6 +242,7 @@ function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs
   // A retry delay is cut short at the message's expiry, so that the message expires on time.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
   queue.backlog.requeue(range, untilMs, isUndone)
+  trackJobs(context.state, queue, range, untilMs > 0 ? 'delayed' : 'waiting', untilMs)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
   else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)
 }

@@ -10,6 +10,7 @@ import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
+import { trackJobs } from './flows.ts'
 import { forgetFailures } from './results.ts'
 import { clearKeyTtl } from './transient.ts'
 
@@ -25,7 +26,7 @@ export function enqueue(
   const queueTtlMs = ttlOf(state, queue)
   const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {
-    addToBacklog(queue, range)
+    addToBacklog(state, queue, range)
   } else {
     const awaited = shortestMs < POP_GRACE_MS ? unservedPops(state, queue) : 0
     if (awaited > 0 && awaited < range.count) {
@@ -34,7 +35,7 @@ export function enqueue(
     }
     const startMs = state.timeMs + (awaited > 0 ? POP_GRACE_MS - shortestMs : 0)
     const metadata = timedMetadata(state, startMs, range.metadata, ttlMs, queueTtlMs)
-    addToBacklog(queue, withMetadata(range, metadata))
+    addToBacklog(state, queue, withMetadata(range, metadata))
     state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(metadata))
     if (shortestMs === 0) {
       context.zeroTtlQueues ??= new Set()
@@ -44,7 +45,9 @@ export function enqueue(
   afterEnqueue(context, queue, range.count)
 }
 
-function addToBacklog({ backlog }: Queue, range: MessageRange): void {
+function addToBacklog(state: State, queue: Queue, range: MessageRange): void {
+  const { backlog } = queue
+  trackJobs(state, queue, range, 'waiting')
   if (isAtFront(range)) backlog.prepend(range)
   else backlog.append(range)
 }
@@ -92,7 +95,14 @@ export function postpone(
 ): void {
   const dueMs = state.timeMs + delayMs
   queue.backlog.postpone(withMetadata(range, pendingMetadata(range.metadata, ttlMs)), dueMs)
+  trackJobs(state, queue, range, 'delayed', dueMs)
   state.timers.setNoLater(queue.release, dueMs)
+}
+
+/** Holds a parent in a flow until its children have ended. Its TTL counts from then. */
+export function block(state: State, queue: Queue, range: MessageRange, ttlMs: number | undefined): void {
+  queue.backlog.block(withMetadata(range, pendingMetadata(range.metadata, ttlMs)))
+  trackJobs(state, queue, range, 'blocked')
 }
 
 /** Returns the metadata for delayed or scheduled messages. It stores their TTL, which starts when they are enqueued. */
@@ -103,7 +113,7 @@ export function pendingMetadata(
   return ttlMs === undefined ? metadata : { ...withTtl(metadata, ttlMs, 0), expiresMs: Number.POSITIVE_INFINITY }
 }
 
-/** Enqueues delayed or scheduled messages that are due. */
+/** Enqueues delayed or scheduled messages that are due, or a parent whose children have ended. */
 export function enqueueDelayed(context: ApplyContext, queue: Queue, range: MessageRange): void {
   const { index, position, count, attempts } = range
   const { orderIndex, orderNumber } = context.nextOrderKey(count)

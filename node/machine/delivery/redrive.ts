@@ -30,6 +30,7 @@ import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { hasIndexCapacity } from './detached.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
+import { moveJobs } from './flows.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
 
@@ -213,6 +214,7 @@ export function transfer(
   state.totals.joined += count
   const moved = movedMetadata(state, source, target, withEstimatedSize(queue, range.metadata))
   const metadata = moved && reordered(state, queue, target, moved)
+  moveJobs(state, queue, range, target)
   enqueue(context, target, { index, position, count, attempts: 0, ...orderKey, metadata })
 }
 

@@ -5,6 +5,7 @@
  */
 import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { FailedChild } from '../../../wire/model/flow.ts'
 import { DEFAULT_RESULTS_MAX, type FinalState } from '../../../wire/model/job.ts'
 import type { ResultRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
@@ -29,7 +30,9 @@ export function noteReport(
 ): void {
   const { kind, session, sequence } = report
   const isValid = isIdPart(session) && isIdPart(sequence) && kind >= ReportKind.started && kind <= ReportKind.error
-  if (!isValid || settingOf(context.state, consumer.queue, 'results') === undefined) return
+  if (!isValid) return
+  const isForParent = kind === ReportKind.value && consumer.queue.flowJobs !== undefined
+  if (!isForParent && settingOf(context.state, consumer.queue, 'results') === undefined) return
   consumer.jobs ??= new Map()
   const previous = consumer.jobs.get(delivery)
   const reported = locate(context, report, item)
@@ -85,6 +88,21 @@ export function endJobs(
   }
 }
 
+/** Stores the result of a parent that fails without an attempt, because of its child. */
+export function storeChildFailure(
+  context: ApplyContext,
+  queue: Queue,
+  id: JobId,
+  { index, position }: MessageRange,
+  child: FailedChild,
+): void {
+  const rule = settingOf(context.state, queue, 'results')
+  if (rule === undefined) return
+  const { timeMs, wallMs } = context.state
+  const message = { index, position }
+  store(context, queue, rule, { ...id, state: 'failed', attempt: 0, timeMs, wallMs, value: undefined, message, child })
+}
+
 function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule, result: JobResult): void {
   deleteResult(state, queue, queue.results?.get(result))
   addResult(state, queue, result)
@@ -95,8 +113,10 @@ function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule,
     deleteResult(state, largest.queue, largest.oldest)
   }
   if (queue.results !== undefined) state.timers.setNoLater(queue.results.timer, dueMsOf(state, queue, rule))
-  const { session, sequence, attempt, wallMs, value } = result
-  const announced = state.rules.announcesResults && { result: { state: result.state, attempt, wallMs, value } }
+  const { session, sequence, attempt, wallMs, value, child } = result
+  const announced = state.rules.announcesResults && {
+    result: { state: result.state, attempt, wallMs, value, ...(child && { child }) },
+  }
   const omission = typeof value === 'string' && { omitted: value }
   effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted, ...announced })
 }

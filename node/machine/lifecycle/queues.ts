@@ -4,10 +4,12 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
+import { flowJobStates } from '../../../wire/model/flow.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { limitOf } from '../base/rules.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
+import { dropJobs } from '../delivery/flows.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
@@ -114,6 +116,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.exchanges.forget(queue)
   queue.owner?.exclusiveQueues.delete(queue)
   state.totals.dropped += queue.length
+  dropJobs(state, queue, flowJobStates)
   queue.backlog.clear()
   queue.unsettled = 0
   state.timers.stop(queue.release)
@@ -131,7 +134,8 @@ export function deleteQueue(state: State, queue: Queue): void {
 export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
   const { ready, possiblePoison, unrouted } = queue.backlog
   const delayed = queue.backlog.delayed - unrouted
-  state.totals.dropped += ready + possiblePoison + delayed
+  state.totals.dropped += ready + possiblePoison + delayed + queue.backlog.blocked
+  dropJobs(state, queue, ['blocked', 'waiting', 'delayed'])
   state.walked += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
   queue.backlog.clear()
   if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
@@ -146,6 +150,7 @@ export function purgeReady(state: State, queue: Queue): void {
   const { backlog } = queue
   state.totals.dropped += backlog.ready + backlog.possiblePoison
   state.walked += backlog.keyRows
+  dropJobs(state, queue, ['waiting'])
   backlog.clearReady()
   afterPurge(state, queue)
 }

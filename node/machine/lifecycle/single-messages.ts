@@ -12,6 +12,7 @@ import { expire } from '../delivery/dead-letters.ts'
 import { endReservation, watchRemoval } from '../delivery/dispatch.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
+import { finishJobs, trackJobs } from '../delivery/flows.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
@@ -19,12 +20,16 @@ import { updateCredit } from './consumers.ts'
 /** A message that was found in a queue, with the state that it is in. The object is valid until the queue changes. */
 export type Located =
   /** `retrying`: it was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
-  | ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' } & Found)
+  | ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' | 'blocked' } & Found)
   | { readonly is: 'in-flight'; readonly range: MessageRange; readonly consumer: Consumer; readonly row: number }
 
+/** The log position and order key of a handle, in the form by which lists are searched. */
+export function rangeOfHandle({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
+  return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
+}
+
 export function locate(queue: Queue, handle: MessageHandle): Located | undefined {
-  const { index, position, orderIndex = 0, orderNumber = 0 } = handle
-  const wanted = { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
+  const wanted = rangeOfHandle(handle)
   const waiting = queue.backlog.find(wanted, handle)
   if (waiting !== undefined) return waiting
   const isSmall = queue.consumers.size + queue.unsettled <= SINGLE_MESSAGE_SCAN_MAX
@@ -66,6 +71,7 @@ export function removeMessage(context: ApplyContext, queue: Queue, message: Loca
   } else {
     removeWaiting(state, queue, message)
     state.totals.dropped++
+    finishJobs(state, queue, message.range, 'removed')
   }
 }
 
@@ -103,7 +109,10 @@ export function endRetryDelay(context: ApplyContext, queue: Queue, range: Messag
   if (backlog.expiresMsOf(range.metadata) <= context.state.timeMs) {
     backlog.release(range.metadata, range.count)
     expire(context, queue, range)
-  } else backlog.requeue(range)
+  } else {
+    backlog.requeue(range)
+    trackJobs(context.state, queue, range, 'waiting')
+  }
 }
 
 /**

@@ -90,6 +90,7 @@ function* waitingRows(state: State, backlog: CapturedBacklog): Generator<Row> {
   for (const heap of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
     for (const { range } of heap?.rows() ?? []) yield { range, describe: waiting }
   }
+  for (const { range } of backlog.blocked?.rows() ?? []) yield { range, describe: () => ({ state: 'blocked' }) }
   const until = (untilMs: number) => () => ({ state: 'delayed', untilMs }) as const
   for (const heap of [delayed, pending]) {
     for (const { range, dueMs } of heap?.rows() ?? []) yield { range, describe: until(wallOf(state, dueMs)) }

@@ -80,6 +80,6 @@ export class QueueJobs {
   }
 }
 
-function jobOf({ session, sequence, state, attempt, wallMs, value }: JobResult): StoredJob {
-  return { session, sequence, state, attempt, wallMs, value }
+function jobOf({ session, sequence, state, attempt, wallMs, value, child }: JobResult): StoredJob {
+  return { session, sequence, state, attempt, wallMs, value, ...(child && { child }) }
 }

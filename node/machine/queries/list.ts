@@ -10,13 +10,22 @@ import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import { holdsRange } from '../base/ranges.ts'
 import type { Queue, State } from '../state/state.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
-import { delayedCopy, delayedLists, heldCopy, type QueuedCopy, ROWS_PER_SLICE, readyCopy } from './queued-messages.ts'
+import {
+  blockedCopy,
+  delayedCopy,
+  delayedLists,
+  heldCopy,
+  type QueuedCopy,
+  ROWS_PER_SLICE,
+  readyCopy,
+} from './queued-messages.ts'
 import { wallOf } from './stats.ts'
 
 /**
  * Messages are sorted by the first three numbers:
  * - ready messages by negated priority, and the two parts of the order key
  * - delayed messages by the machine time at which they are due, and the two parts of the order key
+ * - blocked messages by 0, and the two parts of the order key
  * - messages in flight by the machine time of the delivery, consumer and delivery number
  *
  * `offsetMs` converts wall-clock times to machine times. All pages use the value of the first page, so they sort alike.
@@ -39,7 +48,12 @@ export function* listCopies(
   filter: DeadLetterFilter = {},
 ): Generator<undefined, ListedCopy[]> {
   const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, wallOf(state, 0)], most)
-  yield* { ready: listReady, delayed: listDelayed, 'in-flight': listHeld }[which](state, queue, page, filter)
+  yield* { ready: listReady, delayed: listDelayed, 'in-flight': listHeld, blocked: listBlocked }[which](
+    state,
+    queue,
+    page,
+    filter,
+  )
   return page.take()
 }
 
@@ -71,6 +85,17 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
     offer,
     ROWS_PER_SLICE,
   )
+}
+
+function* listBlocked(
+  _state: State,
+  { backlog }: Queue,
+  page: ListPage,
+  filter: DeadLetterFilter,
+): Generator<undefined> {
+  const { blocked } = backlog.captureUnkeyed()
+  const offer = (range: MessageRange) => (fits(range, filter) ? page.offerRange(0, range, blockedCopy) : 0)
+  if (blocked !== undefined) yield* listSorted(blocked, page, () => 0, offer)
 }
 
 function* listDelayed(

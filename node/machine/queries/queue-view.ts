@@ -28,6 +28,10 @@ export class QueueView {
     return this.#queue.backlog.delayed
   }
 
+  get blocked(): number {
+    return this.#queue.backlog.blocked
+  }
+
   get consumers(): number {
     return countPresent(this.#queue)
   }

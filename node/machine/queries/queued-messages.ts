@@ -47,6 +47,11 @@ export function delayedCopy(range: MessageRange, dueMs: number, untilMs: number)
   return { ...copy, state: 'delayed', handle: { ...copy.handle, dueMs }, untilMs: Math.round(untilMs) }
 }
 
+/** Describes a parent in a flow that waits for its children. */
+export function blockedCopy(range: MessageRange): QueuedCopy {
+  return { ...readyCopy(range), state: 'blocked' }
+}
+
 /** Describes a message in flight. `open` has the consumer's deliveries, or is a capture of them. */
 export function heldCopy(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number): QueuedCopy {
   const copy = readyCopy(open.rangeAt(row, row + 1))
@@ -181,6 +186,10 @@ function* visitWaiting(
       visit(range, readyCopy)
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
+  }
+  for (const { range } of backlog.blocked?.rows() ?? []) {
+    visit(range, blockedCopy)
+    if (++scanned % ROWS_PER_SLICE === 0) yield
   }
   for (const { messages, isByClock, isOwn } of delayedLists(backlog)) {
     for (const { range, dueMs } of messages.rows()) {

@@ -78,6 +78,7 @@ export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWi
     consumers: countPresent(queue),
     unsettled: queue.unsettled,
     delayed: queue.backlog.delayed,
+    ...(queue.backlog.blocked > 0 && { blocked: queue.backlog.blocked }),
     paused: queue.isPaused,
     ...(queue.resumption.slot >= 0 && { resumesAtMs: wallOf(state, queue.resumption.atMs) }),
     ...(queue.group && { group: groupStatsOf(state, queue.group) }),

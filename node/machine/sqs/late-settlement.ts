@@ -7,7 +7,6 @@
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, Unsettled } from '../../../wire/model/detached.ts'
-import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
 import { withSqsReceive } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
@@ -15,9 +14,10 @@ import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { deadLetterQueue } from '../delivery/dead-letters.ts'
 import { copyId, forgetRequest, indexDelivery } from '../delivery/detached.ts'
+import { finishJobs, trackJobs } from '../delivery/flows.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
 import { settleRange } from '../lifecycle/settle-range.ts'
-import { type Located, locate, removeWaiting } from '../lifecycle/single-messages.ts'
+import { type Located, locate, rangeOfHandle, removeWaiting } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 
@@ -59,11 +59,11 @@ export function settleLate(
   state.walked += SINGLE_MESSAGE_WORK
   if (!state.rules.settlesLate) return deleteMessageByLatestReceipt(state, queue, settlement)
   const mayBeLate = action === 'ackLate' || (late === true && (action === 'extend' || action === 'release'))
-  const wanted = rangeOf(message)
+  const wanted = rangeOfHandle(message)
   const id = copyId(queue, wanted)
   const found = inSqsReceive(queue, id, (range) => messageIn(range, wanted) !== undefined) ?? locate(queue, message)
   if (found === undefined) return settleDeadLetter(context, queue, id, settlement, mayBeLate)
-  if (!mayBeLate || found.range.attempts < attempt) return Unsettled.requeued
+  if (!mayBeLate || found.is === 'blocked' || found.range.attempts < attempt) return Unsettled.requeued
   if (found.is === 'in-flight') {
     const { consumer, row } = found
     return consumer.isSqsReceive
@@ -142,6 +142,7 @@ function deleteWaitingMessage(state: State, queue: Queue, message: Waiting): und
   removeWaiting(state, queue, message)
   queue.settled++
   state.totals.acked++
+  finishJobs(state, queue, message.range, 'completed')
 }
 
 /**
@@ -165,6 +166,7 @@ function changeMessageVisibilityLate(
   removeWaiting(state, queue, message)
   receive.open.add(receive.nextDelivery++, range, range.attempts, state.timeMs + ms, state.timeMs)
   indexDelivery(receive, range)
+  trackJobs(state, queue, range, 'running')
   state.detached.open++
   queue.unsettled++
   state.timers.setNoLater(receive.visibility, state.timeMs + ms)
@@ -201,8 +203,4 @@ function inSqsReceive(
     if (range !== undefined && isWanted(range)) return { is: 'in-flight', range, consumer, row }
   }
   return undefined
-}
-
-function rangeOf({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
-  return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
 }

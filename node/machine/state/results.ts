@@ -4,6 +4,7 @@
  * rules.
  */
 import { limits } from '../../../wire/limits.ts'
+import type { FailedChild } from '../../../wire/model/flow.ts'
 import type { FinalState, Omission } from '../../../wire/model/job.ts'
 import { Heap } from '../base/heap.ts'
 import type { Timer } from '../base/timers.ts'
@@ -47,6 +48,8 @@ export interface JobResult extends JobId {
    * Undefined if the job has completed successfully.
    */
   readonly message: LogPosition | undefined
+  /** Set if the job is a parent in a flow, and has failed because of this child. */
+  readonly child?: FailedChild
 }
 
 interface Link {

@@ -40,6 +40,7 @@ import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
+import { type FlowJob, Flows } from './flows.ts'
 import { Overrides } from './overrides.ts'
 import type { AppliedPolicies } from './policies/applied.ts'
 import { Policies } from './policies/table.ts'
@@ -504,6 +505,8 @@ export class Queue {
    * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
    */
   results: QueueResults<Queue, Due> | undefined
+  /** The jobs of flows whose messages are in the queue, in an arbitrary order. Undefined if there are none. */
+  flowJobs: Set<FlowJob<Queue>> | undefined
 
   /** The declared settings, combined with the queue's policies. Overrides are not included. */
   get settingsWithPolicies(): StoredQueueSettings {
@@ -511,7 +514,7 @@ export class Queue {
     return policies === undefined ? settings : policies.ofQueue(settings, this.owner !== undefined).settings
   }
 
-  /** Number of messages in the queue: ready, delayed, or delivered and not settled. */
+  /** Number of messages in the queue: ready, delayed, blocked, or delivered and not settled. */
   get length(): number {
     return this.backlog.length + this.unsettled
   }
@@ -977,6 +980,7 @@ export class State {
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()
+  readonly flows = new Flows<Queue>()
   /** The timer that fires when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Number of outcomes that all sessions together retain. */

@@ -1,10 +1,12 @@
 /** Read-only access to the queues and their messages. A query about a queue that does not exist returns undefined. */
 
 import { keepsDeadLetters } from '../commands/permissions.ts'
+import type { Deliver } from '../delivery/dispatch.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
 import { listedPolicies } from '../queries/definitions.ts'
 import { findBackfilledEntries, findCopies } from '../queries/find.ts'
+import { flowPageOf } from '../queries/flows.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
 import { listCopies } from '../queries/list.ts'
@@ -38,6 +40,7 @@ export class QueuesView extends View {
   readonly locate = this.#byName(locateCopies)
   readonly entriesOf = this.#byName(entriesOf)
   readonly withDedupId = this.#byName(messagesWithDedupId)
+  readonly flowPage = this.query(flowPageOf)
   readonly find = this.query(findCopies)
   readonly backfilledEntries = this.query(findBackfilledEntries)
   readonly keepsDeadLetters = this.query(keepsDeadLetters)
@@ -88,10 +91,14 @@ export class QueuesView extends View {
     return this.state.consumers.get(consumer)?.queue.name
   }
 
-  /** Whether the consumer's queue has the setting `results`. */
-  keepsResults(consumer: number): boolean {
+  /** Whether the consumer must report results: its queue has the setting `results`, or it gets a child in a flow. */
+  keepsResults({ consumer, indexes, positions }: Deliver): boolean {
     const queue = this.state.consumers.get(consumer)?.queue
-    return queue !== undefined && settingOf(this.state, queue, 'results') !== undefined
+    if (queue === undefined) return false
+    for (let i = 0; queue.flowJobs !== undefined && i < indexes.length; i++) {
+      if (this.state.flows.at(queue, { index: indexes[i]!, position: positions[i]! })?.parent !== undefined) return true
+    }
+    return settingOf(this.state, queue, 'results') !== undefined
   }
 
   /** Whether the queue is bound to a pattern that matches the topic. */

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Effect } from '../../../node/machine/index.ts'
 import { clusterLimits, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
+import { flowFrame } from '../flows/frames.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
 import { pipelineFrame } from '../redis/client.ts'
 import { codeOf } from '../support/world.ts'
@@ -50,6 +51,10 @@ const uses: Record<Exclude<LimitName, 'transactionMs'>, (scene: Scene, i: number
   },
   dedupIds: ({ world, client }, i) =>
     world.apply({ ...client.publishFrame('s'), attributes: [{ dedupId: `d${i}`, dedupMs: 60_000 }] }),
+  flowJobs({ world, client }) {
+    client.control({ type: 'declareQueue', queue: 'q' })
+    return world.apply(flowFrame(client, 'q', ['q']))
+  },
   consumerGroups: commit,
   committedOffsets: commit,
   producers: ({ client }) => client.control({ type: 'initProducer' }),

@@ -336,6 +336,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ queue }) => Object.assign(queue, { settings: { protocol: { name: 'a', values: { a: 'a'.repeat(2000) } } } }),
   ],
   50: [({ state }) => state.usage.diskBytes.add('ann', 1), ({ state }) => state.usage.cluster.keys++],
+  55: [({ state }) => state.flows.jobs++],
 }
 
 it('no invariant is broken by a state that the machine made', () => {

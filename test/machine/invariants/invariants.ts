@@ -38,6 +38,7 @@ import {
 import { StreamTotals } from '../../../node/machine/stream/totals.ts'
 import { defaults, limits } from '../../../wire/limits.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { flowViolations } from './flows.ts'
 import { phaseViolations, totalViolations } from './kafka.ts'
 import { keyspaceViolations } from './redis.ts'
 import { usageViolations } from './usage.ts'
@@ -816,6 +817,12 @@ export const invariants: readonly Invariant[] = [
     number: 50,
     sentence: "the usage of each quota, and of the stores' limits, is the sum of what the state holds",
     violations: (state) => usageViolations(state, consumersOf(state)),
+  },
+  {
+    number: 55,
+    sentence:
+      'each job of a flow knows where its message is, and a parent is blocked exactly while it waits for a child',
+    violations: (state) => flowViolations(state, consumersOf(state)),
   },
 ]
 

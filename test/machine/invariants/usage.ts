@@ -92,6 +92,10 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     add(metadata?.charge?.payer, 'queuedMessages', count)
     add(metadata?.charge?.payer, 'diskBytes', count * (metadata?.charge?.bytes ?? 0))
   }
+  for (const { payer, jobs, resultBytes } of state.flows.byId.values()) {
+    add(payer, 'queuedMessages', jobs.filter(({ queue }) => queue === undefined).length)
+    add(payer, 'diskBytes', resultBytes)
+  }
   for (const user of users) {
     const sessions = [...state.sessions.values()].filter((each) => each.user === user)
     if (sessions.length !== state.users.sessions.of(user)) yield `the sessions of '${user}'`
@@ -122,8 +126,8 @@ function* queuedRanges({ queues, streamDeadLetters }: State, consumers: Iterable
   const heaps = streamDeadLetters.streamIds.map((id) => streamDeadLetters.of(id)!.messages.capture())
   for (const { backlog } of queues.values()) {
     if (backlog.length === 0) continue
-    const { lists, keyed, possiblePoison, delayed, pending, scheduled } = backlog.capture()
-    heaps.push(...lists.map(({ returned }) => returned), ...possiblePoison, delayed, pending, scheduled)
+    const { lists, keyed, possiblePoison, delayed, pending, scheduled, blocked } = backlog.capture()
+    heaps.push(...lists.map(({ returned }) => returned), ...possiblePoison, delayed, pending, scheduled, blocked)
     for (const list of [keyed, ...lists.map(({ ready }) => ready)])
       while (list !== undefined && list.left > 0) yield list.next()
   }

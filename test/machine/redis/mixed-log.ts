@@ -16,11 +16,14 @@ import { brokenInvariants } from '../invariants/invariants.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type LogEntry, randomOf } from '../random/log.ts'
 import { type Applied, entriesOf } from '../support/beside-model.ts'
-import { encodeFrameFor } from '../support/frames.ts'
+import { encodeFrame, encodeFrameFor, type TestFrame } from '../support/frames.ts'
 import { pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
 
+/** Draws further frames for the end of an entry. The first of them generates `id`. */
+export type MoreFrames = (machine: Machine, id: number) => TestFrame[]
+
 /** Adds pipelines at the ends of the log's entries, so that its ids stay the same. They use its queues, streams and topics. */
-export function withRandomPipelines(log: readonly LogEntry[]): Applied {
+export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames): Applied {
   const machine = new Machine()
   machine.raise(MACHINE_VERSION)
   const random = randomOf(log)
@@ -48,6 +51,8 @@ export function withRandomPipelines(log: readonly LogEntry[]): Applied {
         known?.attachment === undefined ? opening(entries.length + 1) : pipelineFrame(sender, transactions, 900),
       ),
     )
+    for (const frame of more?.(machine, generateId(entries.length + 1, frames.length)) ?? [])
+      frames.push(encodeFrame(frame))
     entries.push(encodeEntry(readStamp(view), frames))
     effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
     expectEqual(machine.inspect(brokenInvariants), [])

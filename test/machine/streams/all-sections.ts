@@ -1,12 +1,13 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
  * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
- * a message that counts toward a quota, a stream that is no longer compacted, and a bucket with a pending deletion.
+ * a message that counts toward a quota, a flow, a stream that is no longer compacted, and a bucket with a pending deletion.
  */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { CleanerStep } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { flatTree } from '../flows/frames.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
@@ -24,6 +25,8 @@ export const SHARING_SECTIONS = [
   Section.objectDeletions,
   Section.releasedSegments,
   Section.gapBlocks,
+  Section.blocked,
+  Section.flows,
 ]
 
 const commands: ControlCommand[] = [
@@ -71,6 +74,16 @@ export function withSharing(checkpoint: Restart): Restart {
     { kind: 'node', command: { type: 'folderChosen', folder: 'f' } },
     { kind: 'node', command: { type: 'offloaded', bucket: 'bucket', key: 'f/1-0-0-0.seg.a', pages: 1, bytes: 9 } },
   ]
+  const flowSession = generateId(index, frames.length)
+  frames.push(opening(12), {
+    kind: 'publish',
+    session: flowSession,
+    epoch: flowSession,
+    seen: 0,
+    sequence: 1,
+    topics: ['#later', '#later'],
+    flow: flatTree(2),
+  })
   const payer = generateId(index, frames.length)
   frames.push(opening(10, 'payer'), {
     kind: 'publish',

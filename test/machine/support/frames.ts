@@ -11,6 +11,7 @@ import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
 import type { BatchHeader } from '../../../wire/frames/batch.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
 import type { HandlerError } from '../../../wire/frames/error-table.ts'
+import type { JobShape } from '../../../wire/frames/flow.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { publishHeader } from '../../../wire/frames/publish-header.ts'
 import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
@@ -41,6 +42,8 @@ interface Published extends Sender {
   readonly batch?: BatchHeader
   /** Makes the frame a pipeline. */
   readonly pipeline?: Uint8Array
+  /** Makes the frame a flow. */
+  readonly flow?: readonly JobShape[]
 }
 
 /** A leader's proposal for a group. */
@@ -119,7 +122,10 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
     case 'publish':
     case 'refused': {
       const builder = new PublishFrameBuilder(
-        frame.pipeline ?? frame.batch ?? (frame.kind === 'publish' ? frame.acks : undefined),
+        frame.pipeline ??
+          frame.batch ??
+          (frame.flow && { flow: frame.flow }) ??
+          (frame.kind === 'publish' ? frame.acks : undefined),
       )
       // The machine never looks into a stored batch, so the bytes of its first message can stand for it.
       if (frame.batch?.stored !== undefined) builder.add(frame.topics[0]!, messageOf(frame, 0))

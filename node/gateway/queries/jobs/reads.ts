@@ -5,6 +5,7 @@ import { viewOf } from '../../../../wire/frame.ts'
 import type { JobReports } from '../../../../wire/frames/job-reports.ts'
 import type { Query } from '../../../../wire/frames/session.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
+import type { FlowPage, FlowRow } from '../../../../wire/model/flow.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
@@ -62,6 +63,21 @@ export class JobReads {
     return rows
   }
 
+  /** Answers the queries `flow` and `childResults`. The answer is null if the queue has no such job of a flow. */
+  async readFlow(
+    { what, name = '', message: id, after = '0' }: Query,
+    sees: (queue: string) => boolean,
+  ): Promise<FlowPage | null> {
+    if (id === undefined) throw new MeshError('Validation', 'the query names no message')
+    if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
+    const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, Number(after))
+    if (page === undefined) return null
+    const jobs: FlowRow[] = []
+    for (const job of page.jobs)
+      jobs.push(await this.#withValue(what !== 'flow' || sees(job.queue) ? job : { ...job, queue: '' }))
+    return { ...page, jobs }
+  }
+
   async #withDedupId(name: string, dedupId: string): Promise<StoredJob[]> {
     const finding = this.#machine.queues.withDedupId(name, dedupId, {})
     const ids = finding === undefined ? [] : await runInSlices(this.#clock, finding)
@@ -83,7 +99,10 @@ export class JobReads {
     throw new MeshError('Precondition', `the queue '${name}' keeps no results: declare it with the setting results`)
   }
 
-  async #withValue({ value: location, ...job }: StoredJob): Promise<JobRow> {
+  async #withValue<Job extends Pick<StoredJob, 'value'>>({
+    value: location,
+    ...job
+  }: Job): Promise<Omit<Job, 'value'> & Pick<JobRow, 'value' | 'omitted'>> {
     if (typeof location !== 'object') return location === undefined ? job : { ...job, omitted: location }
     const entry = await this.#bodies.entryAt(location.index)
     const reports = entry && this.#reportsOf(entry, positionFrame(location.position))

@@ -22,7 +22,8 @@
  *
  * An error index of 0 means that there is no error, and no position follows it. Each of the last five parts is present
  * only if its flag is set: 8, 16, 32, 128 and 256, in this order. Flag 64 marks the first record. Flags 512 and 1024
- * mark a message from a Redis list that was pushed at its left or right end.
+ * mark a message from a Redis list that was pushed at its left or right end. With flag 2048, the record ends with the
+ * child that has made a parent fail: session | sequence | queue | outcome.
  *
  * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
@@ -30,6 +31,7 @@
 
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { defaults } from '../../../../wire/limits.ts'
+import { type FailedChild, flowOutcomes } from '../../../../wire/model/flow.ts'
 import {
   CRASH_COUNT_MAX,
   type DeadLetterRecord,
@@ -46,7 +48,7 @@ import { rulesOf } from '../../base/rules.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
 import type { Usage } from '../../state/usage/usage.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, present } from '../format.ts'
 
 export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
@@ -61,6 +63,7 @@ const MOVED_FROM = 4096
 const CHARGE = 8192
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
+const CHILD = 2048
 
 function flag(isSet: boolean, value: number): number {
   return isSet ? value : 0
@@ -209,6 +212,7 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
       flag(isFirst === true, FIRST) +
       flag(record.pushedAt !== undefined, record.pushedAt === 'left' ? LEFT : RIGHT) +
       flag(origin !== undefined, ORIGIN) +
+      flag(record.child !== undefined, CHILD) +
       flag(owner !== undefined, OWNER),
   )
   out.number(attempts)
@@ -223,6 +227,19 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
   if (to !== undefined) out.text(to)
   if (origin !== undefined) out.text(origin)
   if (owner !== undefined) out.text(owner)
+  if (record.child !== undefined) writeFailedChild(out, record.child)
+}
+
+export function writeFailedChild(out: ChunkWriter, { session, sequence, queue, outcome }: FailedChild): void {
+  out.number(session)
+  out.number(sequence)
+  out.text(queue)
+  out.number(flowOutcomes.indexOf(outcome))
+}
+
+export function readFailedChild(from: ChunkReader): FailedChild {
+  const [session, sequence, queue] = [from.integer(), from.integer(), from.text()]
+  return { session, sequence, queue, outcome: present(flowOutcomes[from.integer()], 'outcome of a child') }
 }
 
 export class MessageColumnReader {
@@ -318,7 +335,7 @@ export class MessageColumnReader {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
-    if (reason === undefined || mixed >= LEFT + RIGHT) {
+    if (reason === undefined || mixed % CHILD >= LEFT + RIGHT || mixed >= 2 * CHILD) {
       throw new CheckpointFormatError('a dead-letter record has an unknown reason')
     }
     const attempts = from.integer()
@@ -336,6 +353,7 @@ export class MessageColumnReader {
       ...(hasFlag(mixed, TO) && { to: from.text() }),
       ...(hasFlag(mixed, ORIGIN) && { origin: from.text() }),
       ...(hasFlag(mixed, OWNER) && { owner: from.text() }),
+      ...(hasFlag(mixed, CHILD) && { child: readFailedChild(from) }),
       ...(hasFlag(mixed, FIRST) && { isFirst: true }),
       ...(hasFlag(mixed, LEFT + RIGHT) && { pushedAt: hasFlag(mixed, LEFT) ? 'left' : 'right' }),
     }

@@ -40,6 +40,7 @@ export const messageSections = {
   delayed: { capture: captureHeaps(({ delayed }) => [delayed]), restore: restoreRequeued({ isDelayed: true }) },
   pending: { capture: captureHeaps(({ pending }) => [pending]), restore: restoreNotEnqueued('postpone') },
   scheduled: { capture: captureHeaps(({ scheduled }) => [scheduled]), restore: restoreNotEnqueued('schedule') },
+  blocked: { capture: captureHeaps(({ blocked }) => [blocked]), restore: restoreNotEnqueued('block') },
   ready: {
     capture: (capture) =>
       flatMap(capture.backlogs, ([id, { lists }]) =>
@@ -124,8 +125,8 @@ function restoreRequeued({ isDelayed }: { readonly isDelayed: boolean }): Sectio
   }
 }
 
-/** Restores messages that were published with a delay, or for a time of the wall clock. */
-function restoreNotEnqueued(add: 'postpone' | 'schedule'): SectionCodec['restore'] {
+/** Restores messages that were published with a delay, for a time of the wall clock, or as parents in flows. */
+function restoreNotEnqueued(add: 'postpone' | 'schedule' | 'block'): SectionCodec['restore'] {
   return (from, rows, into) => {
     const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
     for (let row = 0; row < rows; row++) {

@@ -86,6 +86,7 @@ const queueColumns = fieldsOf<Queue>()(
     'group',
     'exclusiveConsumers',
     'results',
+    'flowJobs',
     'idleExpiry',
     'asKey',
     'pushedAt',

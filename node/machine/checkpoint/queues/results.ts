@@ -16,6 +16,7 @@ import { consumerById, queueById } from '../columns.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, TABLE_WORK } from '../rows.ts'
 import type { Sections } from '../table.ts'
+import { readFailedChild, writeFailedChild } from './message-columns.ts'
 
 /** The tag of a job's value that is stored in the log. Lower tags are reserved for reasons why a value was omitted. */
 const IN_LOG = 16
@@ -78,6 +79,7 @@ function writeResult(out: ChunkWriter, result: JobResult, references: LiveMessag
   for (const number of [session, sequence, finalStates.indexOf(state), attempt, timeMs, wallMs]) out.number(number)
   writeValue(out, value, references)
   if (message !== undefined) for (const number of [message.index, message.position]) out.number(number)
+  if (result.child !== undefined) writeFailedChild(out, result.child)
   out.count(2 * TABLE_WORK)
 }
 
@@ -85,16 +87,18 @@ function readResult(from: ChunkReader, references: IndexSet): JobResult {
   const [session, sequence, state] = [from.integer(), from.integer(), present(finalStates[from.integer()], 'job state')]
   const [attempt, timeMs, wallMs, value] = [from.integer(), from.number(), from.number(), readValue(from, references)]
   const message = state === 'completed' ? undefined : { index: from.integer(), position: from.integer() }
-  return { session, sequence, state, attempt, timeMs, wallMs, value, message }
+  // Only a parent whose child has failed ends without an attempt.
+  const cause = attempt === 0 && { child: readFailedChild(from) }
+  return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause }
 }
 
-function writeValue(out: ChunkWriter, value: ReportedValue | undefined, references: LiveMessages): void {
+export function writeValue(out: ChunkWriter, value: ReportedValue | undefined, references: LiveMessages): void {
   if (typeof value !== 'object') return out.number(value === undefined ? 0 : omissions.indexOf(value) + 1)
   for (const number of [IN_LOG, value.index, value.position, value.bytes]) out.number(number)
   references.add(value.index, value.position)
 }
 
-function readValue(from: ChunkReader, references: IndexSet): ReportedValue | undefined {
+export function readValue(from: ChunkReader, references: IndexSet): ReportedValue | undefined {
   const kind = from.integer()
   if (kind <= omissions.length) return omissions[kind - 1]
   if (kind !== IN_LOG) throw new CheckpointFormatError('the value of a job is of no known kind')

@@ -16,6 +16,7 @@ import { mergeQueueDefaults } from '../../commands/defaults.ts'
 import { declareQueue } from '../../commands/queues.ts'
 import { isIn, limitExceeded } from '../../commands/result.ts'
 import { endReservation, hasExpired, watchRemoval } from '../../delivery/dispatch.ts'
+import { finishJobs } from '../../delivery/flows.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { transfer } from '../../delivery/redrive.ts'
@@ -151,7 +152,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     if (target !== undefined && 'failure' in target) return target
     endSharedName(state, name)
     const ranges = popFrom(state, queue, max, isFromBack)
-    if (target === undefined) countAcknowledged(state, ranges)
+    if (target === undefined) acknowledge(state, queue, ranges)
     else moveTo(scope, queue, target, to!.end, ranges)
     afterPop(scope, queue)
     return { name, logRanges: ranges.map(({ index, position, count }) => ({ index, position, count })) }
@@ -186,10 +187,11 @@ function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): 
   return popped
 }
 
-function countAcknowledged({ totals }: State, ranges: readonly MessageRange[]): void {
-  for (const { count } of ranges) {
-    totals.delivered += count
-    totals.acked += count
+function acknowledge(state: State, queue: Queue, ranges: readonly MessageRange[]): void {
+  for (const range of ranges) {
+    state.totals.delivered += range.count
+    state.totals.acked += range.count
+    finishJobs(state, queue, range, 'completed')
   }
 }
 
@@ -302,6 +304,7 @@ export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<
     const found = locate(queue, handle)
     if (found?.is !== 'ready' && found?.is !== 'possiblePoison') continue
     removeWaiting(state, queue, found)
+    finishJobs(state, queue, found.range, 'completed')
     count++
   }
   state.totals.dropped += count

@@ -1,0 +1,107 @@
+/** Reads a job's flow from the cluster: the results of the job's children, or the states of all jobs. */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import { limits } from '../../wire/limits.ts'
+import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
+import type { DeathReason } from '../../wire/model/delivery.ts'
+import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
+
+/** A job in the result of `queue.flowOf`. */
+export interface FlowStatus {
+  /** The id of the job's message. */
+  readonly id: string
+  /** The job's queue. Undefined if the user may not see that queue. */
+  readonly queue: string | undefined
+  /** `blocked`: the job waits for its children. `failed`: it has ended without completing. */
+  readonly state: 'blocked' | 'waiting' | 'delayed' | 'running' | 'completed' | 'failed'
+  /** Why the job has failed. `removed` includes a purge and the deletion of its queue. */
+  readonly reason?: DeathReason | 'removed'
+  /** The job's children, in their order. */
+  readonly children: FlowStatus[]
+}
+
+export type SendQuery = (what: Query['what'], fields: Omit<Query, 'id' | 'what'>) => Promise<unknown>
+
+/** How many queries for children's results a client sends at a time. A node refuses too many open queries. */
+const QUERIES_AT_ONCE = 128
+
+/** Returns a function like `send` that holds back queries while many are open. */
+export function withLimitedConcurrency(send: SendQuery): SendQuery {
+  const recent: Promise<unknown>[] = []
+  return (what, fields) => {
+    const answer = recent.length < QUERIES_AT_ONCE ? send(what, fields) : recent.shift()!.then(() => send(what, fields))
+    recent.push(Promise.allSettled([answer]).then(() => {}))
+    return answer
+  }
+}
+
+/** A message in a queue. */
+interface NamedJob {
+  readonly queue: string
+  readonly session: number
+  readonly sequence: number
+  readonly idPrefix: string
+}
+
+/** Reads all pages of a query. Returns undefined if the queue has no such job of a flow. */
+async function readPages(
+  send: SendQuery,
+  what: 'flow' | 'childResults',
+  { queue, session, sequence }: NamedJob,
+): Promise<FlowPage | undefined> {
+  const jobs: FlowRow[] = []
+  for (let after = '0'; ; ) {
+    const page = (await send(what, { name: queue, message: { session, sequence }, after })) as FlowPage | null
+    if (!page) return undefined
+    jobs.push(...page.jobs)
+    if (page.next === undefined) return { ...page, jobs }
+    after = page.next
+  }
+}
+
+/** Needs no consistent read: the node has applied the parent's delivery, and so the ends of its children too. */
+export async function readChildResults(send: SendQuery, parent: NamedJob): Promise<unknown[]> {
+  const { session, idPrefix } = parent
+  const page = await readPages(send, 'childResults', parent)
+  if (page === undefined) {
+    const causes = 'it was acknowledged or removed, or is a copy, such as a dead letter that was published again'
+    throw new MeshError('NoResult', `the job ${idPrefix}${session}-${parent.sequence} has left its flow: ${causes}`)
+  }
+  return page.jobs.map(({ sequence, queue, state, value, omitted }) => {
+    const child = `the child ${idPrefix}${session}-${sequence}`
+    if (!hasEnded(state) && !page.continues)
+      throw new MeshError('Precondition', `${child} has not ended: it is ${state}`)
+    if (hasEnded(state) && state !== 'completed' && !page.continues)
+      throw new MeshError('Remote', childError({ session, sequence, queue, outcome: state }, idPrefix).error)
+    try {
+      if (omitted === undefined) return value && decodeBody(decodeMessage(value).body)
+    } catch {
+      // A client in another language may have stored any bytes.
+    }
+    const why = omitted === 'too-large' ? TOO_LARGE : (omitted ?? 'unreadable')
+    throw new MeshError('ResultOmitted', `${child} has completed, but its result is not available: ${why}`)
+  })
+}
+
+const TOO_LARGE = `a result may have ${limits.resultBytesMax} bytes, and all results of a flow ${limits.flowResultsBytesMax}`
+
+function hasEnded(state: FlowRow['state']): state is FlowOutcome {
+  return flowOutcomes.includes(state as FlowOutcome)
+}
+
+/** Returns the root of the job's flow. */
+export async function readFlow(send: SendQuery, job: NamedJob): Promise<FlowStatus | undefined> {
+  const path: FlowStatus[] = []
+  for (const { sequence, depth, queue, state } of (await readPages(send, 'flow', job))?.jobs ?? []) {
+    const status = hasEnded(state) && state !== 'completed' ? ({ state: 'failed', reason: state } as const) : { state }
+    path[depth] = {
+      id: `${job.idPrefix}${job.session}-${sequence}`,
+      queue: queue || undefined,
+      ...status,
+      children: [],
+    }
+    path[depth - 1]?.children.push(path[depth])
+  }
+  return path[0]
+}

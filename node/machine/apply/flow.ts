@@ -1,0 +1,117 @@
+/** Applies flow frames. Like a transaction, a flow is validated as a whole, and then stored in this entry. */
+
+import type { JobShape } from '../../../wire/frames/flow.ts'
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import { destinedQueue } from '../../../wire/model/destination.ts'
+import { queueNameProblem } from '../../../wire/model/names.ts'
+import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
+import { FLOW_JOB_ROUTING_COST } from '../base/constants.ts'
+import { mergeOnWrite } from '../commands/defaults.ts'
+import { invalid, notYours } from '../commands/result.ts'
+import { store } from '../delivery/admit.ts'
+import { duplicateOf, remember } from '../delivery/dedup.ts'
+import { setQueue } from '../delivery/flows.ts'
+import { generateId } from '../entry/entry.ts'
+import { deny, denyQueue } from '../routing/authorize.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Attachment } from '../state/effect.ts'
+import { Flow } from '../state/flows.ts'
+import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
+import type { Queue, Session, State } from '../state/state.ts'
+import { paysForDisk } from '../state/usage/payers.ts'
+import { validate } from './transaction.ts'
+
+/** Returns the number of the first message that was not processed: the frame's count, or `from` if the flow must wait. */
+export function applyFlow(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  from: number,
+): number {
+  const { state } = context
+  const { count } = frame
+  if (from === count || context.routing <= 0) return from
+  context.routing -= count * FLOW_JOB_ROUTING_COST
+  const reject = (rejection: Rejection) => rejectTransaction(context, session, to, from, count, rejection)
+  const shapes = frame.flow
+  if (from > 0) return reject(inParts)
+  if (shapes === undefined) return reject(notATree)
+  const problem = problemWithJobs(state, session, frame, shapes)
+  if (problem !== undefined) return reject(problem)
+  const messages = validate(context, session, frame, [])
+  if ('code' in messages) return reject(messages)
+
+  const sequence = session.lastSequence + 1
+  const { original } = messages[0]!
+  if (original !== undefined) {
+    if (!canRetainOutcome(state, session)) return from
+    state.totals.duplicates += count
+    session.lastSequence += count
+    retainOutcome(context, session, to, { sequence, result: duplicateOf(original) })
+    return count
+  }
+  const most = clusterLimit(state, 'flowJobs')
+  if (state.flows.jobs + count > most) {
+    const message = `flows would have more than ${most} jobs, including the flows of parents that are dead letters`
+    return reject(atLimit(state, 'flowJobs', message))
+  }
+
+  const payer = paysForDisk(state, session.user) ? session.user : ''
+  const flow = new Flow<Queue>(generateId(context.index, context.frame), { session: session.id, sequence }, payer)
+  flow.active = count
+  state.flows.add(flow)
+  for (const [i, shape] of shapes.entries()) {
+    const { routed, attributes, name } = messages[i]!
+    const queue = routed.queues[0]!
+    const job = state.flows.addJob(flow, shape, queue.name)
+    if (job.parent !== undefined) job.parent.unfinished++
+    if (hasChildren(shapes, i)) job.state = 'blocked'
+    setQueue(job, queue)
+    session.lastSequence++
+    mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
+    store(context, routed, frame, i, 1, attributes)
+    if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
+  }
+  return count
+}
+
+const notATree: Rejection = {
+  code: 'Validation',
+  message: `the flow is not a tree of at most ${limits.jobsPerFlowMax} jobs and ${limits.flowLevelsMax} levels`,
+}
+
+function hasChildren(shapes: readonly JobShape[], i: number): boolean {
+  return i + 1 < shapes.length && shapes[i + 1]!.depth > shapes[i]!.depth
+}
+
+/** Checks the rules that jobs have in addition to those for the messages of a transaction. */
+function problemWithJobs(
+  state: State,
+  session: Session,
+  frame: PublishFrame,
+  shapes: readonly JobShape[],
+): Rejection | undefined {
+  if (frame.hasAppends) return invalid('a flow cannot append to a stream')
+  const readable = new Set<number>()
+  for (let i = 0; i < frame.count; i++) {
+    const { delayMs, deliverAtMs } = (hasChildren(shapes, i) && frame.commonAttributesOf(i)) || {}
+    if ((delayMs ?? deliverAtMs) !== undefined) return invalid('a job with children cannot have delayMs or deliverAt')
+    if (i > 0 && frame.hasDedupId(i)) return invalid('only the root of a flow can have a dedupId')
+    const topic = frame.topicNumber(i)
+    if (readable.has(topic)) continue
+    const name = destinedQueue(frame.topic(topic))
+    if (name === undefined || queueNameProblem(name) !== undefined) return invalid('a job of the flow names no queue')
+    if (state.streams.has(name))
+      return deny(state, session, 'write', name) ?? invalid(`'${name}' is a stream, and a job needs a queue`)
+    if (i === 0) continue
+    // The parent's consumer learns the child's result, so the flow's creator must be allowed to read it.
+    const denied = denyQueue(state, session, 'read', name)
+    if (denied !== undefined) return denied
+    const queue = state.queues.get(name)
+    if (queue?.owner !== undefined && queue.owner !== session) return notYours(queue)
+    readable.add(topic)
+  }
+  return undefined
+}

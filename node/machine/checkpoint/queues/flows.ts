@@ -1,0 +1,127 @@
+/**
+ * The flows in a checkpoint. The head of a piece is: id | session | sequence | payer. Each row is a job, in depth-first
+ * order:
+ *
+ *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 | result (results.ts) |
+ *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | state | handle
+ *
+ * The state is present only with a queue, and the handle only if the job is not running:
+ *
+ *     orderIndex | orderNumber | level | dueMs | whether it has a key | key | whether it has a list | list
+ */
+
+import { mayFollow } from '../../../../wire/frames/flow.ts'
+import { defaults, limits } from '../../../../wire/limits.ts'
+import { flowJobStates, flowOutcomes } from '../../../../wire/model/flow.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import { chargeFlow, keepResult, setQueue } from '../../delivery/flows.ts'
+import { entryIndexOf, messagePosition } from '../../entry/entry.ts'
+import type { LiveMessages } from '../../entry/live-messages.ts'
+import { Flow, type FlowJob } from '../../state/flows.ts'
+import type { Queue } from '../../state/state.ts'
+import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
+import type { Restoration } from '../restore.ts'
+import { ListRows, TABLE_WORK } from '../rows.ts'
+import type { Sections } from '../table.ts'
+import { readValue, writeValue } from './results.ts'
+
+export const flowSections = {
+  flows: {
+    *capture({ state, references, steps }) {
+      for (const { id, session, sequence, payer, jobs } of state.flows.byId.values()) {
+        const rows: CapturedJob[] = []
+        for (const job of jobs) {
+          rows.push(captureJob(job))
+          if (steps.count()) yield undefined
+        }
+        yield new ListRows(
+          [id, session, sequence, payer],
+          rows.length,
+          (row) => rows[row]!,
+          (out, job, previous) => writeJob(out, job, previous, references),
+        )
+      }
+    },
+    restore(from, rows, into) {
+      const { flows } = into.state
+      const [id, session, sequence, payer] = [from.integer(), from.integer(), from.integer(), from.text()]
+      if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, payer))
+      for (let row = 0; row < rows; row++) restoreJob(from, flows.byId.get(id)!, into)
+    },
+  },
+} satisfies Sections
+
+type CapturedJob = ReturnType<typeof captureJob>
+
+function captureJob(job: FlowJob<Queue>) {
+  const { depth, continues, queueName, outcome, result, failedChild, nextRemoval, slot, queue, state, handle } = job
+  return { depth, continues, queueName, outcome, result, failedChild, nextRemoval, slot, queue, state, handle }
+}
+
+function writeJob(
+  out: ChunkWriter,
+  job: CapturedJob,
+  previous: CapturedJob | undefined,
+  references: LiveMessages,
+): void {
+  out.number(job.depth)
+  out.number(Number(job.continues))
+  out.text(job.queueName === previous?.queueName ? '' : job.queueName)
+  out.number(job.outcome === undefined ? 0 : 1 + flowOutcomes.indexOf(job.outcome))
+  writeValue(out, job.result, references)
+  for (const number of [job.failedChild, job.nextRemoval, Number(job.slot >= 0), job.queue?.id ?? 0]) out.number(number)
+  if (job.queue !== undefined) out.number(flowJobStates.indexOf(job.state))
+  if (job.handle !== undefined) writeHandle(out, job.handle)
+  out.count(2 * TABLE_WORK)
+}
+
+function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, queues }: Restoration): void {
+  const previous = flow.jobs.at(-1)
+  const shape = { depth: from.integer(), continues: from.flag() }
+  ensure(mayFollow(previous, shape.depth), 'a flow is not a tree')
+  const job = state.flows.addJob(flow, shape, from.text() || present(previous, 'job').queueName)
+  const outcome = from.integer()
+  if (outcome > 0) job.outcome = present(flowOutcomes[outcome - 1], 'outcome of a job')
+  else if (job.parent !== undefined) job.parent.unfinished++
+  keepResult(state, job, readValue(from, references))
+  job.failedChild = from.integer()
+  job.nextRemoval = from.integer()
+  if (from.flag()) state.flows.due.put(job)
+  const queue = from.integer()
+  if (queue === 0) return chargeFlow(state, flow, 1, 0)
+  setQueue(job, present(queues.get(queue), 'queue'))
+  job.state = present(flowJobStates[from.integer()], 'state of a job')
+  if (job.state !== 'running') job.handle = readHandle(from, job)
+}
+
+function writeHandle(out: ChunkWriter, handle: MessageHandle): void {
+  const { orderIndex = 0, orderNumber = 0, level = defaults.priority, dueMs = 0, key, list } = handle
+  for (const number of [orderIndex, orderNumber, level, dueMs]) out.number(number)
+  for (const text of [key, list]) {
+    out.number(Number(text !== undefined))
+    if (text !== undefined) out.text(text)
+  }
+}
+
+function readHandle(from: ChunkReader, { flow, number }: FlowJob<Queue>): MessageHandle {
+  return {
+    index: entryIndexOf(flow.id),
+    position: messagePosition(flow.id % limits.entryFramesMax, number),
+    orderIndex: from.integer(),
+    orderNumber: from.integer(),
+    level: from.integer(),
+    dueMs: from.number(),
+    ...(from.flag() && { key: from.text() }),
+    ...(from.flag() && { list: from.text() }),
+  }
+}
+
+/** The last step of restoring flows. Only now is it known which jobs are parents. */
+export function finishFlows({ state }: Restoration): void {
+  for (const flow of state.flows.byId.values()) {
+    for (const { keepsFlow, failedChild, nextRemoval, end } of flow.jobs) {
+      ensure(failedChild < end && nextRemoval < end, 'a job refers to one that is not its descendant')
+      if (keepsFlow) flow.active++
+    }
+  }
+}

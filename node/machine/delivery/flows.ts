@@ -1,0 +1,152 @@
+/**
+ * Keeps the table of flows up to date as messages change their state or leave their queues. Nothing here changes a
+ * queue, so any rule may call it. lifecycle/flows.ts draws the consequences after the entry's frames.
+ */
+
+import { limits } from '../../../wire/limits.ts'
+import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
+import { handleOf } from '../backlog/backlog.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { type Flow, type FlowJob, flowIdAt } from '../state/flows.ts'
+import type { ReportedValue } from '../state/results.ts'
+import type { Consumer, Queue, State } from '../state/state.ts'
+
+type Job = FlowJob<Queue>
+
+/** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
+export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
+  if (queue.flowJobs === undefined || !flows.byId.has(flowIdAt(range))) return
+  for (let i = 0; i < range.count; i++) {
+    const message = partOf(range, i, 1)
+    const job = flows.at(queue, message)
+    if (job === undefined) continue
+    job.state = is
+    job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
+  }
+}
+
+function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<Job> {
+  if (!flows.byId.has(flowIdAt(range))) return
+  for (let i = 0; i < range.count; i++) {
+    const job = flows.at(queue, partOf(range, i, 1))
+    if (job !== undefined) yield job
+  }
+}
+
+/** Lets jobs follow their messages in a move or a redrive. Call it before the messages are enqueued in `target`. */
+export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
+  if (queue.flowJobs === undefined) return
+  for (const job of jobsIn(state, queue, range)) {
+    setQueue(job, target)
+    if (job.outcome === undefined) job.queueName = target.name
+  }
+}
+
+/** Ends the jobs whose messages leave the queue. Call it before their dead letters are enqueued in `deadLetters`. */
+export function finishJobs(
+  state: State,
+  queue: Queue,
+  range: MessageRange,
+  outcome: FlowOutcome,
+  deadLetters?: Queue,
+): void {
+  if (queue.flowJobs === undefined) return
+  for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
+}
+
+/** Ends the jobs of these rows of the consumer's unacked list. Completed children keep their reported results. */
+export function finishDeliveredJobs(
+  state: State,
+  { open, queue, jobs }: Consumer,
+  firstRow: number,
+  endRow: number,
+  outcome: 'completed' | 'removed',
+): void {
+  for (let row = firstRow; row < endRow; row++) {
+    const job = state.flows.at(queue, open.rangeAt(row, row + 1))
+    if (job === undefined) continue
+    if (outcome === 'completed' && isInOwnQueue(job) && job.parent?.queue !== undefined)
+      keepResult(state, job, jobs?.get(open.deliveryAt(row))?.value)
+    finishJob(state, job, outcome)
+  }
+}
+
+/** Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. */
+export function dropJobs(state: State, { flowJobs }: Queue, states: readonly FlowJobState[]): void {
+  if (flowJobs === undefined) return
+  state.walked += flowJobs.size
+  for (const job of flowJobs) if (states.includes(job.state)) finishJob(state, job, 'removed')
+}
+
+/** False for a dead letter that has not returned to the queue in which it failed. Acknowledging it completes nothing. */
+export function isInOwnQueue({ queue, queueName }: Job): boolean {
+  return queue?.name === queueName
+}
+
+export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLetters?: Queue): void {
+  const { flow } = job
+  const isFirstOutcome = job.outcome === undefined
+  if (job.keepsFlow) flow.active--
+  if (isFirstOutcome || (outcome === 'completed' && isInOwnQueue(job))) job.outcome = outcome
+  setQueue(job, deadLetters)
+  if (deadLetters === undefined) chargeFlow(state, flow, 1, 0)
+  if (job.keepsFlow) flow.active++
+  if (outcome === 'removed' && job.isParent) {
+    job.nextRemoval = job.number + 1
+    state.flows.due.put(job)
+  }
+  if (isFirstOutcome && job.parent !== undefined) notifyParent(state, job.parent, job)
+  if (flow.active === 0) deleteFlow(state, flow)
+}
+
+/** A purge ends jobs in an arbitrary order, so the effect of several failures must not depend on their order. */
+function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): void {
+  parent.unfinished--
+  const isFatal = outcome !== 'completed' && !parent.continues
+  if (isFatal) parent.failedChild = Math.min(parent.failedChild || number, number)
+  if (!isBlocked(parent) || (!isFatal && parent.unfinished > 0)) return
+  if (outcome === 'completed' && parent.failedChild === 0) flows.unblocked.push(parent)
+  else flows.due.put(parent)
+}
+
+export function isBlocked(job: Job | undefined): boolean {
+  return job?.queue !== undefined && job.state === 'blocked'
+}
+
+export function setQueue(job: Job, queue: Queue | undefined): void {
+  const previous = job.queue
+  if (previous?.flowJobs?.delete(job) && previous.flowJobs.size === 0) previous.flowJobs = undefined
+  job.queue = queue
+  job.handle = undefined
+  if (queue === undefined) return
+  queue.flowJobs ??= new Set()
+  queue.flowJobs.add(job)
+}
+
+export function keepResult(state: State, job: Job, result: ReportedValue | undefined): void {
+  const { flow } = job
+  const bytes = typeof result === 'object' ? result.bytes : 0
+  const fits = flow.resultBytes + bytes <= limits.flowResultsBytesMax
+  job.result = fits ? result : 'too-large'
+  if (!fits) return
+  flow.resultBytes += bytes
+  chargeFlow(state, flow, 0, bytes)
+}
+
+/** Counts jobs without a message, and the bytes of results, toward the quotas of the user that created the flow. */
+export function chargeFlow({ usage }: State, { payer }: Flow<Queue>, jobs: number, bytes: number): void {
+  if (payer === '') return
+  usage.queuedMessages.add(payer, jobs)
+  usage.diskBytes.add(payer, bytes)
+}
+
+function deleteFlow(state: State, flow: Flow<Queue>): void {
+  let charged = 0
+  for (const job of flow.jobs) {
+    if (job.queue === undefined) charged++
+    else setQueue(job, undefined)
+    if (job.slot >= 0) state.flows.due.remove(job)
+  }
+  chargeFlow(state, flow, -charged, -flow.resultBytes)
+  state.flows.delete(flow)
+}

@@ -1,0 +1,68 @@
+/** Releases and fails the parents in flows, and removes the descendants of removed parents. */
+
+import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts'
+import { makeDeadLetters } from '../delivery/dead-letters.ts'
+import { watchRemoval } from '../delivery/dispatch.ts'
+import { enqueueDelayed } from '../delivery/enqueue.ts'
+import { finishJob, isBlocked } from '../delivery/flows.ts'
+import { storeChildFailure } from '../delivery/results.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { FlowJob } from '../state/flows.ts'
+import type { Queue, State } from '../state/state.ts'
+import { rangeOfHandle, removeWaiting } from './single-messages.ts'
+
+/**
+ * Runs after the frames of each entry. Each release follows an acknowledgement of this entry, which bounds their number.
+ * All other work has a budget, and later entries continue it (`Machine.nextTimerMs`).
+ */
+export function continueFlows(context: ApplyContext): void {
+  const { unblocked, due } = context.state.flows
+  for (let work = 0; work < FLOW_WORK_PER_ENTRY_MAX && due.first !== undefined; ) {
+    const job = due.first
+    if (job.nextRemoval > 0) work += removeNextDescendant(context.state, job)
+    else {
+      due.remove(job)
+      unblock(context, job)
+      work += FLOW_MESSAGE_WORK
+    }
+  }
+  if (unblocked.length > 0) for (const job of unblocked.splice(0)) unblock(context, job)
+}
+
+/** Enqueues a blocked parent, or dead-letters it if a child has failed. */
+function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
+  if (!isBlocked(job)) return
+  const queue = job.queue!
+  const { range, remove } = queue.backlog.findBlocked(rangeOfHandle(job.handle!))!
+  remove()
+  if (job.failedChild === 0) return enqueueDelayed(context, queue, range)
+  const { id, queueName, outcome } = job.flow.jobs[job.failedChild]!
+  const child = { ...id, queue: queueName, outcome: outcome! }
+  queue.settled++
+  context.state.totals.died++
+  storeChildFailure(context, queue, job.id, range, child)
+  makeDeadLetters(context, queue, range, 'failed', undefined, undefined, child)
+  watchRemoval(context.state, queue)
+}
+
+/**
+ * Removes the next descendant unless it runs or has ended, and returns the work done. Parents come before their
+ * children, so no descendant becomes a dead letter.
+ */
+function removeNextDescendant(state: State, removed: FlowJob<Queue>): number {
+  const job = removed.flow.jobs[removed.nextRemoval++]!
+  if (removed.nextRemoval === removed.end) endRemoval(state, removed)
+  const { queue, handle, outcome } = job
+  if (outcome !== undefined || handle === undefined) return 1
+  removeWaiting(state, queue!, queue!.backlog.find(rangeOfHandle(handle), handle)!)
+  state.totals.dropped++
+  finishJob(state, job, 'removed')
+  // The removal that is under way covers this job's descendants too.
+  endRemoval(state, job)
+  return FLOW_MESSAGE_WORK
+}
+
+function endRemoval({ flows }: State, job: FlowJob<Queue>): void {
+  job.nextRemoval = 0
+  if (job.slot >= 0) flows.due.remove(job)
+}

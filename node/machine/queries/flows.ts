@@ -1,0 +1,44 @@
+/** Describes the flow that a message belongs to. */
+
+import type { FlowPage, FlowRow } from '../../../wire/model/flow.ts'
+import { isInOwnQueue } from '../delivery/flows.ts'
+import type { JobId, ReportedValue } from '../state/results.ts'
+import type { State } from '../state/state.ts'
+
+/** A page ends at this many jobs, or when their results have this many bytes. */
+const PAGE_JOBS_MAX = 2_000
+const PAGE_BYTES_MAX = 1024 * 1024
+
+/** A page of jobs whose results are log positions, which the caller still has to read. */
+export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
+  readonly jobs: (Omit<FlowRow, 'value' | 'omitted'> & { readonly value: ReportedValue | undefined })[]
+}
+
+/**
+ * Lists all jobs of a job's flow, or the job's children with their results, from the job number `from` on. Returns
+ * undefined unless the job is in the queue `name`. The whole flow is also listed for a job that has ended there.
+ */
+export function flowPageOf(
+  { flows }: State,
+  what: 'flow' | 'childResults',
+  name: string,
+  id: JobId,
+  from: number,
+): StoredFlowPage | undefined {
+  const named = flows.find(id)
+  const isWhole = what === 'flow'
+  if (named === undefined || (named.queue?.name !== name && !(isWhole && named.queueName === name))) return undefined
+  const { flow, continues } = named
+  const jobs: StoredFlowPage['jobs'] = []
+  const [first, end] = isWhole ? [0, flow.jobs.length] : [named.number + 1, named.end]
+  for (let number = Math.max(first, from), bytes = 0; number < end; number++) {
+    const job = flow.jobs[number]!
+    if (!isWhole && job.parent !== named) continue
+    if (jobs.length === PAGE_JOBS_MAX || bytes >= PAGE_BYTES_MAX) return { jobs, continues, next: String(number) }
+    const value = isWhole ? undefined : job.result
+    const state = isInOwnQueue(job) ? job.state : job.outcome!
+    jobs.push({ sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value })
+    if (typeof value === 'object') bytes += value.bytes
+  }
+  return { jobs, continues }
+}

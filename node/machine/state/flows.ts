@@ -1,0 +1,160 @@
+/**
+ * The table of flows: trees of jobs in which a parent waits for its children (ADR 55). The messages are in their
+ * queues, and the results in the log. delivery/flows.ts and lifecycle/flows.ts have the rules.
+ */
+
+import type { JobShape } from '../../../wire/frames/flow.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { Heap } from '../base/heap.ts'
+import { generateId, positionFrame, positionMessage } from '../entry/entry.ts'
+import type { JobId, LogPosition, ReportedValue } from './results.ts'
+
+/** The index by message id groups the flows of a session whose first sequences are in one block of this size. */
+const BLOCK_SEQUENCES = 1024
+
+export class FlowJob<Queue> implements JobShape {
+  readonly flow: Flow<Queue>
+  /** The job's number in depth-first order, which is also the number of its message in the frame. */
+  readonly number: number
+  readonly depth: number
+  readonly continues: boolean
+  readonly parent: FlowJob<Queue> | undefined
+  /** The number after that of the job's last descendant. */
+  end: number
+  /** The name of the queue in which the job runs, or in which it has ended. */
+  queueName: string
+  /** The queue that holds the job's message or its dead letter. Undefined if there is none. */
+  queue: Queue | undefined = undefined
+  /** The state of the message in `queue`. */
+  state: FlowJobState = 'waiting'
+  /** Finds the message in `queue`. Undefined while it is in flight. */
+  handle: MessageHandle | undefined = undefined
+  /** How the job has ended. It changes afterwards only if a redriven job completes. */
+  outcome: FlowOutcome | undefined = undefined
+  result: ReportedValue | undefined = undefined
+  /** The number of children without an outcome. */
+  unfinished = 0
+  /** The number of the child because of which the job must fail, or 0. */
+  failedChild = 0
+  /** While the descendants of a removed job are being removed: the number of the next one. Otherwise 0. */
+  nextRemoval = 0
+  /** The job's index in the heap `Flows.due`, or -1. */
+  slot = -1
+
+  constructor(flow: Flow<Queue>, { depth, continues }: JobShape, queueName: string) {
+    this.flow = flow
+    this.number = flow.jobs.length
+    this.depth = depth
+    this.continues = continues
+    this.end = this.number + 1
+    this.queueName = queueName
+    let parent = flow.jobs.at(-1)
+    while (parent !== undefined && parent.depth >= depth) parent = parent.parent
+    this.parent = parent
+  }
+
+  get isParent(): boolean {
+    return this.end > this.number + 1
+  }
+
+  get id(): JobId {
+    return { session: this.flow.session, sequence: this.flow.sequence + this.number }
+  }
+
+  /** Whether the flow is still needed: the job has not ended, or is a dead parent that a redrive may run. */
+  get keepsFlow(): boolean {
+    return this.queue !== undefined && (this.outcome === undefined || this.isParent)
+  }
+}
+
+/** `session` and `sequence` are those of the root's message. */
+export class Flow<Queue> implements JobId {
+  readonly id: number
+  readonly session: number
+  readonly sequence: number
+  /** The user toward whose quotas the results and the jobs without a message count. Empty: none. */
+  readonly payer: string
+  readonly jobs: FlowJob<Queue>[] = []
+  /** The number of jobs with `keepsFlow`. */
+  active = 0
+  resultBytes = 0
+
+  constructor(id: number, { session, sequence }: JobId, payer: string) {
+    this.id = id
+    this.session = session
+    this.sequence = sequence
+    this.payer = payer
+  }
+}
+
+/** The id of the flow that a message at this position would belong to. */
+export function flowIdAt({ index, position }: LogPosition): number {
+  return generateId(index, positionFrame(position))
+}
+
+function blockKey(session: number, sequence: number): string {
+  return `${session}-${Math.floor(sequence / BLOCK_SEQUENCES)}`
+}
+
+export class Flows<Queue> {
+  /** The flows, in the order of their ids. */
+  readonly byId = new Map<number, Flow<Queue>>()
+  readonly #byBlock = new Map<string, Set<Flow<Queue>>>()
+  /** The number of jobs in all flows. */
+  jobs = 0
+  /** The parents whose last child the current entry has completed. Empty between entries. */
+  readonly unblocked: FlowJob<Queue>[] = []
+  /** The parents that have yet to react to a child's failure or to their own removal, in the order of the log. */
+  readonly due = new Heap<FlowJob<Queue>>(
+    {
+      of: ({ slot }) => slot,
+      set(job, slot) {
+        job.slot = slot
+      },
+    },
+    (a, b) => (a.flow.id - b.flow.id || a.number - b.number) < 0,
+  )
+
+  add(flow: Flow<Queue>): void {
+    const key = blockKey(flow.session, flow.sequence)
+    this.byId.set(flow.id, flow)
+    this.#byBlock.set(key, (this.#byBlock.get(key) ?? new Set<Flow<Queue>>()).add(flow))
+  }
+
+  /** Adds the flow's next job in depth-first order. */
+  addJob(flow: Flow<Queue>, shape: JobShape, queueName: string): FlowJob<Queue> {
+    const job = new FlowJob(flow, shape, queueName)
+    for (let above = job.parent; above !== undefined; above = above.parent) above.end = job.end
+    flow.jobs.push(job)
+    this.jobs++
+    return job
+  }
+
+  delete(flow: Flow<Queue>): void {
+    const key = blockKey(flow.session, flow.sequence)
+    const block = this.#byBlock.get(key)!
+    block.delete(flow)
+    if (block.size === 0) this.#byBlock.delete(key)
+    this.byId.delete(flow.id)
+    this.jobs -= flow.jobs.length
+  }
+
+  /** Returns the job whose message is at this position of the log, if that message is in the queue. */
+  at(queue: Queue, message: LogPosition): FlowJob<Queue> | undefined {
+    const job = this.byId.get(flowIdAt(message))?.jobs[positionMessage(message.position)]
+    return job?.queue === queue ? job : undefined
+  }
+
+  /** Finds a job by the id of its message, for queries. */
+  find({ session, sequence }: JobId): FlowJob<Queue> | undefined {
+    for (let back = 0; back < limits.jobsPerFlowMax + BLOCK_SEQUENCES; back += BLOCK_SEQUENCES) {
+      for (const flow of this.#byBlock.get(blockKey(session, sequence - back)) ?? []) {
+        const number = sequence - flow.sequence
+        if (number >= 0 && number < flow.jobs.length) return flow.jobs[number]
+      }
+    }
+    return undefined
+  }
+}

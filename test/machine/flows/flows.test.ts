@@ -1,0 +1,115 @@
+/** The rules of flows that clients cannot see. The machine is restored from a checkpoint after every entry. */
+import { expect, it } from 'vitest'
+import { ReportKind } from '../../../wire/frames/job-reports.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { limits } from '../../../wire/limits.ts'
+import { producerScene } from '../kafka/producers/scene.ts'
+import { bytesOf } from '../support/checkpoints.ts'
+import { codeOf, messagesOf, resultOf } from '../support/world.ts'
+import { flowFrame } from './frames.ts'
+
+function flowScene(version?: number) {
+  const { world, client } = producerScene({}, undefined, version)
+  for (const queue of ['parents', 'children']) client.control({ type: 'declareQueue', queue })
+  return {
+    world,
+    client,
+    send: (children: number, sender = client) =>
+      world.apply(flowFrame(sender, 'parents', Array(children).fill('children'))),
+    stats: (queue: string) => world.machine.queues.stats(queue)!,
+    complete(consumer: number, first: number, count: number, bytes: number) {
+      const report = { kind: ReportKind.value, session: 1, sequence: 1, value: new Uint8Array(bytes) }
+      const item = { consumer, count: 1, outcome: SettleOutcome.accepted, ms: 0, report }
+      return client.settleItems(...Array.from({ length: count }, (_, i) => ({ ...item, firstDelivery: first + i })))
+    },
+  }
+}
+
+it('delivers a parent once, in the entry that completes its last child, and keeps the results in the log until it ends', () => {
+  const { world, client, send, complete } = flowScene()
+  const [parents, children] = [client.consume('parents').consumer, client.consume('children').consumer]
+  const referenced = () => {
+    const checkpoint = world.machine.checkpoint()
+    bytesOf(checkpoint)
+    return [...checkpoint.references()]
+  }
+  send(2)
+  const index = world.machine.appliedIndex
+  expect([1, 1, 2, 2].map((delivery) => messagesOf(complete(children, delivery, 1, 5)))).toEqual([
+    [],
+    [],
+    [[index, 0]],
+    [],
+  ])
+  expect(referenced()).toEqual([index, index + 1, index + 3])
+  client.settle(parents, 1, 1)
+  expect(referenced()).toEqual([])
+})
+
+it('omits the results that exceed the bytes of a flow', () => {
+  const { world, client, send, complete } = flowScene()
+  const fitting = limits.flowResultsBytesMax / limits.resultBytesMax
+  send(fitting + 1)
+  complete(client.consume('children', 2000).consumer, 1, fitting + 1, limits.resultBytesMax)
+  const [flow] = world.machine.inspect(({ flows }) => flows.byId.values())
+  expect(flow!.jobs.slice(-2).map(({ result }) => result)).toMatchObject([
+    { bytes: limits.resultBytesMax },
+    'too-large',
+  ])
+})
+
+it('spreads the removal of many descendants over several entries', () => {
+  const { world, client, send, stats } = flowScene()
+  send(600)
+  expect(resultOf(client.control({ type: 'purgeQueue', queue: 'parents' }))).toEqual({
+    ready: 0,
+    delayed: 0,
+    blocked: 1,
+  })
+  expect(stats('children').ready).toBe(600 - 256)
+  expect([world.finish().entries, stats('children').ready]).toEqual([2, 0])
+})
+
+it('spreads the failure of many parents over several entries', () => {
+  const { world, client, stats } = flowScene()
+  world.apply(...Array.from({ length: 300 }, () => flowFrame(client, 'parents', ['children'])))
+  client.control({ type: 'deleteQueue', queue: 'children' })
+  expect(stats('parents')).toMatchObject({ blocked: 44, deadLettered: 256 })
+  world.finish()
+  expect(stats('parents').deadLettered).toBe(300)
+})
+
+it.each([
+  [['parents', 'children'], ['children'], 'none'],
+  [['parents', 'children'], ['parents'], 'Forbidden'],
+  [['children'], ['#'], 'Forbidden'],
+  [['parents'], ['#'], 'Forbidden'],
+])('with write for %j and read for %j, the rejection is %s', (write, read, code) => {
+  const { world, client, send, stats } = flowScene()
+  client.control({ type: 'setUser', user: 'ann', rights: { write, read } })
+  expect([codeOf(send(1, world.open({ user: 'ann' }))), stats('children').ready]).toEqual([
+    code,
+    Number(code === 'none'),
+  ])
+})
+
+it('counts completed jobs toward the quota until their flow ends', () => {
+  const { world, client, send, complete } = flowScene()
+  client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'], read: ['#'] }, quotas: { queuedMessages: 3 } })
+  const ann = world.open({ user: 'ann' })
+  expect([codeOf(send(3, ann)), codeOf(send(2, ann))]).toEqual(['LimitExceeded', 'none'])
+  complete(client.consume('children').consumer, 1, 2, 5)
+  expect(codeOf(send(1, ann))).toBe('LimitExceeded')
+  client.settle(client.consume('parents').consumer, 1, 1)
+  expect(codeOf(send(2, ann))).toBe('none')
+})
+
+it.each([[[1, 2]], [[0, 0]], [[0, 2]], [[...Array(33).keys()]]])('rejects the depths %j', (depths) => {
+  const { world, client } = flowScene()
+  const flow = depths.map((depth) => ({ depth, continues: false }))
+  expect(codeOf(world.apply({ ...client.publishFrame(...depths.map(() => '#parents')), flow }))).toBe('Validation')
+})
+
+it('does not decode a flow in machine version 5', () => {
+  expect(codeOf(flowScene(5).send(1))).toBe('Protocol')
+})

@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { isInOwnQueue } from '../../../node/machine/delivery/flows.ts'
+import type { FlowJob } from '../../../node/machine/state/flows.ts'
+import type { Queue } from '../../../node/machine/state/state.ts'
+import { flowJobStates, flowOutcomes } from '../../../wire/model/flow.ts'
+import { fc, runs } from '../../support/property.ts'
+import { randomFlows } from '../random/flows.ts'
+import { randomLog, randomOf } from '../random/log.ts'
+import { applyWithRestarts } from '../random/restarts.ts'
+import { withRandomPipelines } from '../redis/mixed-log.ts'
+
+const BATCHES_MAX = 100
+
+it('Flows among all other features break no invariant, and restarts change nothing', () => {
+  const missing = new Set<unknown>([
+    ...flowJobStates,
+    ...flowOutcomes,
+    'a result',
+    'a payer',
+    'a released parent',
+    'a redriven parent',
+  ])
+  const see = (job: FlowJob<Queue>) => {
+    missing.delete(job.outcome ?? job.state)
+    if (typeof job.result === 'object') missing.delete('a result')
+    if (job.flow.payer !== '') missing.delete('a payer')
+    if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job))
+      missing.delete(job.outcome === undefined ? 'a released parent' : 'a redriven parent')
+  }
+  const property = fc.property(randomLog, (log) => {
+    const draw = randomFlows(randomOf(log))
+    const applied = withRandomPipelines(log, (machine, id) => {
+      for (const { jobs } of machine.inspect(({ flows }) => flows.byId.values())) jobs.forEach(see)
+      return draw(machine, id)
+    })
+    applyWithRestarts(applied, randomOf(log))
+  })
+  const { seed = Date.now() } = fc.readConfigureGlobal()
+  for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++) {
+    fc.assert(property, { numRuns: batch === 0 ? runs(100) : 2, seed: seed + batch, endOnFailure: true })
+  }
+  expect([...missing]).toEqual([])
+}, 900_000)

@@ -1,0 +1,52 @@
+/** Compares the table of flows with the queues, and recounts its counters. */
+
+import { isBlocked } from '../../../node/machine/delivery/flows.ts'
+import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
+import type { FlowJob } from '../../../node/machine/state/flows.ts'
+import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
+
+const states = {
+  ready: 'waiting',
+  possiblePoison: 'waiting',
+  retrying: 'delayed',
+  pending: 'delayed',
+  blocked: 'blocked',
+}
+
+export function* flowViolations({ flows, queues }: State, consumers: Iterable<Consumer>): Iterable<string> {
+  const all = [...flows.byId.values()].flatMap(({ jobs }) => jobs)
+  if (all.length !== flows.jobs || flows.unblocked.length > 0) yield 'the totals of the flows'
+  if (all.filter(({ slot }) => slot >= 0).length !== flows.due.size) yield 'a job of an ended flow is due'
+  for (const queue of queues.values()) {
+    const own = all.filter((job) => job.queue === queue)
+    const isListed = queue.flowJobs?.size === (own.length || undefined) && own.every((job) => queue.flowJobs!.has(job))
+    if (!isListed || own.filter(isBlocked).length !== queue.backlog.blocked) yield `the jobs of '${queue.name}'`
+  }
+  const running = new Set<unknown>()
+  for (const { open, queue } of all.length > 0 ? consumers : []) {
+    for (let row = open.startRow; row < open.endRow; row++)
+      if (open.isOpen(row)) running.add(flows.at(queue, open.rangeAt(row, row + 1)))
+  }
+  for (const { id, jobs, active, resultBytes } of flows.byId.values()) {
+    const bytes = jobs.reduce((sum, { result }) => sum + (typeof result === 'object' ? result.bytes : 0), 0)
+    if (active === 0 || active !== jobs.filter((job) => job.keepsFlow).length || bytes !== resultBytes)
+      yield `flow ${id}`
+    for (const job of jobs)
+      for (const problem of problemsOf(job, running.has(job))) yield `job ${job.number} of flow ${id} ${problem}`
+  }
+}
+
+function* problemsOf(job: FlowJob<Queue>, isRunning: boolean): Iterable<string> {
+  const { queue, handle, outcome, continues } = job
+  const found = handle && queue?.backlog.find(rangeOfHandle(handle), handle)
+  const state = isRunning ? 'running' : found && states[found.is]
+  if (queue === undefined ? outcome === undefined : queue.deleted || state !== job.state)
+    yield `is ${state}, not ${job.state}`
+  const children = job.flow.jobs.slice(job.number, job.end).filter(({ parent }) => parent === job)
+  const unfinished = children.filter((child) => child.outcome === undefined).length
+  const mustFail = !continues && children.some((child) => (child.outcome ?? 'completed') !== 'completed')
+  if (unfinished !== job.unfinished) yield 'miscounts its children'
+  if (isBlocked(job) && job.slot < 0 && (unfinished === 0 || mustFail)) yield 'is stuck'
+  if (!isBlocked(job) && outcome === undefined && (unfinished > 0 || mustFail)) yield 'was released too early'
+  if (job.nextRemoval > 0 && job.slot < 0) yield 'does not finish removing its descendants'
+}
