@@ -86,6 +86,7 @@ export function stagesOf(isFull) {
       faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120, 15),
       faults('faults-bucket', 'offload', 'bucket,kill,partition,lost-writes', '', 120),
       faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
+      faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
       faults('faults-link', 'link', 'kill,partition,clients,lost-writes', '', 120),
       // The nemesis `clock` needs libfaketime.
       { ...schedules, command: withPrograms(schedules.command) },

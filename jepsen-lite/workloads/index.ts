@@ -8,6 +8,7 @@ import { deadLetters } from './dead-letters.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { fanout } from './fanout.ts'
 import { fifo } from './fifo.ts'
+import { flows } from './flows.ts'
 import { journey } from './journey.ts'
 import { kafka } from './kafka/kafka.ts'
 import { linearizable } from './linearizable.ts'
@@ -28,6 +29,7 @@ export const workloads: readonly Workload[] = [
   consumers,
   deadLetters,
   journey,
+  flows,
   schedules,
   exactlyOnce,
   requestReply,
