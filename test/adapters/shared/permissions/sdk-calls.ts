@@ -12,7 +12,7 @@ const delayed: Setup = ({ sdk }, { object }) => sdk.queue(object).send('later', 
 const results: Setup = ({ sdk }, { object }) => sdk.queue(object).declare({ results: { ttlMs: HOUR_MS } })
 
 /** Runs a call on the first message of the queue. The operator finds its id. */
-function onMessage(method: 'get' | 'remove' | 'promote', state: 'ready' | 'delayed'): Run {
+function onMessage(method: 'get' | 'flowOf' | 'remove' | 'promote', state: 'ready' | 'delayed'): Run {
   return async ({ sdk }, { object }, root) => {
     const page = await root.sdk
       .queue(object)
@@ -62,6 +62,11 @@ export const sdkCalls: Calls = {
     ]),
   ),
   'queue.jobs': [[results], ({ sdk }, { object }) => sdk.queue(object).jobs()],
+  'queue.flowOf': [[queue], onMessage('flowOf', 'ready')],
+  'flow with a child in a target queue': [
+    [queue, target],
+    ({ sdk }, { object, target }) => sdk.flow({ queue: object, body: 1, children: [{ queue: target, body: 2 }] }),
+  ],
   'queue.get': [[queue], onMessage('get', 'ready')],
   'queue.remove': [[queue], onMessage('remove', 'ready')],
   'queue.promote': [[queue, delayed], onMessage('promote', 'delayed')],
