@@ -437,3 +437,22 @@ it('A group counts a message once that its match excludes and that XDEL has dele
   expect(await group.receive()).toHaveLength(1)
   expect(await group.lag()).toMatchObject({ messages: 0, missed: 1 })
 })
+
+it.each<[string, Step]>([
+  ['AMQP', async (name) => amqp.ack((await amqp.get(name)) as amqplib.GetMessage)],
+  ['SQS', async (name) => queueAt(sqs, name).delete((await queueAt(sqs, name).receive())[0])],
+  ['LPOP', (name) => redis.lpop(name)],
+  [
+    'LMOVE and LREM',
+    async (name) => redis.lrem(`${name}-busy`, 1, await redis.lmove(name, `${name}-busy`, 'LEFT', 'RIGHT')),
+  ],
+])('a child in a flow completes without a result through %s', async (_, finish) => {
+  const [parents, children] = [sdk.queue(newName()), sdk.queue(newName())]
+  await Promise.all([parents.declare(), children.declare()])
+  await sdk.flow({ queue: parents, body: 'parent', children: [{ queue: children, body: 'child' }] })
+  await finish(children.name)
+  const [parent] = await parents.receive({ waitMs: HOUR_MS })
+  expect(await parent!.childResults!()).toEqual([undefined])
+  await parent!.nack({ delayMs: 0 })
+  expect(await redis.lpop(parents.name)).toBe('parent')
+})
