@@ -8,7 +8,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
-import { FLOWS_VERSION } from '../../wire/model/flow.ts'
+import { FLOWS_VERSION } from '../../wire/model/flows/flow.ts'
 import {
   checkDestination,
   checkQueueName,

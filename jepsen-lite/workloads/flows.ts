@@ -1,10 +1,10 @@
 /**
  * Random trees of jobs, with a queue for each level. Every process creates flows and handles jobs, and some handlers
- * reject their job. check/flows.ts checks the history.
+ * reject their job. check/flows/check.ts checks the history.
  */
 
 import type { FlowJob, JobMessage, MeshError } from '../../client/index.ts'
-import { checkFlows, type Tree } from '../check/flows.ts'
+import { checkFlows, type Tree } from '../check/flows/check.ts'
 import type { Json } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'

@@ -157,6 +157,12 @@ it('gives a redriven parent the result of its redriven child', async () => {
   expect(await parent.childResults!()).toEqual(['one', 'two'])
 })
 
+it('keeps the other children when dead letters are purged', async () => {
+  await report([page(1), page(2)])
+  await (await take(pages)).reject()
+  expect([(await dead.purge()).ready, (await pages.stats()).ready]).toEqual([2, 1])
+})
+
 it('follows a child that is moved', async () => {
   await client.queue('other').declare()
   await report([page(1)])

@@ -25,7 +25,7 @@ import { chargeInQueue, paysForDisk, rangesByCharge } from '../state/usage/payer
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, block, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
-import { isBlocked } from './flows.ts'
+import { isBlocked } from './flows/tracking.ts'
 import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'

@@ -29,7 +29,7 @@ import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { enqueue } from './enqueue.ts'
-import { finishJobs } from './flows.ts'
+import { finishJobs } from './flows/tracking.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.

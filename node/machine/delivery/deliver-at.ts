@@ -10,7 +10,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { enqueueDelayed, pendingMetadata } from './enqueue.ts'
-import { trackJobs } from './flows.ts'
+import { trackJobs } from './flows/tracking.ts'
 
 /** Returns why the `deliverAt` of a message is invalid. */
 export function scheduleRejection(

@@ -20,7 +20,7 @@ import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispa
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
-import { trackJobs } from './flows.ts'
+import { trackJobs } from './flows/tracking.ts'
 import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>

@@ -17,7 +17,7 @@ import { type Consumer, type Queue, type State, settingOf } from '../state/state
 import { retryBackoffMs } from './backoff.ts'
 import { DEAD_LETTERS, deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
-import { finishDeliveredJobs, trackJobs } from './flows.ts'
+import { finishDeliveredJobs, trackJobs } from './flows/tracking.ts'
 import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */

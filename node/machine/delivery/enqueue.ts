@@ -10,7 +10,7 @@ import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
-import { trackJobs } from './flows.ts'
+import { trackJobs } from './flows/tracking.ts'
 import { forgetFailures } from './results.ts'
 import { clearKeyTtl } from './transient.ts'
 

@@ -30,7 +30,7 @@ import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { hasIndexCapacity } from './detached.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
-import { moveJobs } from './flows.ts'
+import { moveJobs } from './flows/tracking.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
 

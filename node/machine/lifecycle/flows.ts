@@ -4,10 +4,10 @@ import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
-import { finishJob, isBlocked } from '../delivery/flows.ts'
+import { finishJob, isBlocked } from '../delivery/flows/tracking.ts'
 import { storeChildFailure } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { FlowJob } from '../state/flows.ts'
+import type { FlowJob } from '../state/flows/table.ts'
 import type { Queue, State } from '../state/state.ts'
 import { rangeOfHandle, removeWaiting } from './single-messages.ts'
 

@@ -4,12 +4,12 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { flowJobStates } from '../../../wire/model/flow.ts'
+import { flowJobStates } from '../../../wire/model/flows/flow.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { limitOf } from '../base/rules.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
-import { dropJobs } from '../delivery/flows.ts'
+import { dropJobs } from '../delivery/flows/tracking.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'

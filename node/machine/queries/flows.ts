@@ -1,7 +1,7 @@
 /** Describes the flow that a message belongs to. */
 
-import type { FlowPage, FlowRow } from '../../../wire/model/flow.ts'
-import { isInOwnQueue } from '../delivery/flows.ts'
+import type { FlowPage, FlowRow } from '../../../wire/model/flows/flow.ts'
+import { isInOwnQueue } from '../delivery/flows/tracking.ts'
 import type { JobId, ReportedValue } from '../state/results.ts'
 import type { State } from '../state/state.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { checkFlows } from '../../../jepsen-lite/check/flows.ts'
+import { checkFlows } from '../../../jepsen-lite/check/flows/check.ts'
 import type { Operation } from '../../../jepsen-lite/history.ts'
 import { Recorder } from '../../../jepsen-lite/run/recorder.ts'
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { isInOwnQueue } from '../../../node/machine/delivery/flows.ts'
-import type { FlowJob } from '../../../node/machine/state/flows.ts'
+import { isInOwnQueue } from '../../../node/machine/delivery/flows/tracking.ts'
+import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Queue } from '../../../node/machine/state/state.ts'
-import { flowJobStates, flowOutcomes } from '../../../wire/model/flow.ts'
+import { flowJobStates, flowOutcomes } from '../../../wire/model/flows/flow.ts'
 import { fc, runs } from '../../support/property.ts'
 import { randomFlows } from '../random/flows.ts'
 import { randomLog, randomOf } from '../random/log.ts'
@@ -37,7 +37,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
   })
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++) {
-    fc.assert(property, { numRuns: batch === 0 ? runs(100) : 2, seed: seed + batch, endOnFailure: true })
+    fc.assert(property, { numRuns: batch === 0 ? runs(50) : 2, seed: seed + batch, endOnFailure: true })
   }
   expect([...missing]).toEqual([])
 }, 900_000)

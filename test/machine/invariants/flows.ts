@@ -1,8 +1,8 @@
 /** Compares the table of flows with the queues, and recounts its counters. */
 
-import { isBlocked } from '../../../node/machine/delivery/flows.ts'
+import { isBlocked } from '../../../node/machine/delivery/flows/tracking.ts'
 import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
-import type { FlowJob } from '../../../node/machine/state/flows.ts'
+import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
 
 const states = {

@@ -5,10 +5,10 @@
  * Anomalies: premature, stuck, duplicated, unexpected.
  */
 
-import type { Event, Json } from '../history.ts'
-import type { Anomaly, CheckResult } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
-import { countOf, eventsOf, fields, isDrained, operationsOf, resultOf, timeOf } from './operations.ts'
+import type { Event, Json } from '../../history.ts'
+import type { Anomaly, CheckResult } from '../../workload.ts'
+import { groupBy } from '../deliveries.ts'
+import { countOf, eventsOf, fields, isDrained, operationsOf, resultOf, timeOf } from '../operations.ts'
 
 /** A job and its descendants, as the operation `flow` records them. The job's handler rejects it if `rejects` is set. */
 export type Tree = {

@@ -3,13 +3,13 @@
  * queue, so any rule may call it. lifecycle/flows.ts draws the consequences after the entry's frames.
  */
 
-import { limits } from '../../../wire/limits.ts'
-import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
-import { handleOf } from '../backlog/backlog.ts'
-import { type MessageRange, partOf } from '../backlog/order-key.ts'
-import { type Flow, type FlowJob, flowIdAt } from '../state/flows.ts'
-import type { ReportedValue } from '../state/results.ts'
-import type { Consumer, Queue, State } from '../state/state.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { FlowJobState, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
+import { handleOf } from '../../backlog/backlog.ts'
+import { type MessageRange, partOf } from '../../backlog/order-key.ts'
+import { type Flow, type FlowJob, flowIdAt } from '../../state/flows/table.ts'
+import type { ReportedValue } from '../../state/results.ts'
+import type { Consumer, Queue, State } from '../../state/state.ts'
 
 type Job = FlowJob<Queue>
 
@@ -71,11 +71,14 @@ export function finishDeliveredJobs(
   }
 }
 
-/** Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. */
+/**
+ * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. A parent that has
+ * failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues.
+ */
 export function dropJobs(state: State, { flowJobs }: Queue, states: readonly FlowJobState[]): void {
   if (flowJobs === undefined) return
   state.walked += flowJobs.size
-  for (const job of flowJobs) if (states.includes(job.state)) finishJob(state, job, 'removed')
+  for (const job of flowJobs) if (states.includes(job.state)) finishJob(state, job, job.outcome ?? 'removed')
 }
 
 /** False for a dead letter that has not returned to the queue in which it failed. Acknowledging it completes nothing. */
