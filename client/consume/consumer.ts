@@ -501,7 +501,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     const { outcome, ms, error } = settlement
     if (delivery.row.keepsResults === true) {
       const report = this.#finalReport(delivery, settlement)
-      return { ...settlement, result: undefined, consumer: this.#incarnation!, delivery: number, report }
+      // The object is built field by field, since a spread takes longer than all the rest of settling a job.
+      const { errorName, errorStack } = settlement
+      return { consumer: this.#incarnation!, delivery: number, outcome, ms, error, errorName, errorStack, report }
     }
     if (error !== undefined) return { ...settlement, consumer: this.#incarnation!, delivery: number }
     return { consumer: this.#incarnation!, delivery: number, outcome, ms, error }

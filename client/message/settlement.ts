@@ -51,7 +51,10 @@ export interface Settlement extends HandlerError {
 
 /** Options of `message.ack`. */
 export interface AckOptions {
-  /** The result of the job, if the queue has the setting `results`. Any value that a body can be, up to 64 KiB. */
+  /**
+   * The result of the job, if the queue has the setting `results` or the job is a child in a flow. Any value that a
+   * body can be, up to 64 KiB.
+   */
   readonly result?: unknown
   /** Aborts the call with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal | undefined

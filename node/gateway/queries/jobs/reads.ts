@@ -73,8 +73,10 @@ export class JobReads {
     const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, Number(after))
     if (page === undefined) return null
     const jobs: FlowRow[] = []
-    for (const job of page.jobs)
-      jobs.push(await this.#withValue(what !== 'flow' || sees(job.queue) ? job : { ...job, queue: '' }))
+    for (const { sequence, depth, queue, state, value } of page.jobs) {
+      const row = { sequence, depth, queue: what !== 'flow' || sees(queue) ? queue : '', state }
+      jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
+    }
     return { ...page, jobs }
   }
 
@@ -99,16 +101,17 @@ export class JobReads {
     throw new MeshError('Precondition', `the queue '${name}' keeps no results: declare it with the setting results`)
   }
 
-  async #withValue<Job extends Pick<StoredJob, 'value'>>({
-    value: location,
-    ...job
-  }: Job): Promise<Omit<Job, 'value'> & Pick<JobRow, 'value' | 'omitted'>> {
-    if (typeof location !== 'object') return location === undefined ? job : { ...job, omitted: location }
+  async #withValue({ value, ...job }: StoredJob): Promise<JobRow> {
+    return value === undefined ? job : Object.assign(job, await this.#valueAt(value))
+  }
+
+  async #valueAt(location: NonNullable<StoredJob['value']>): Promise<Pick<JobRow, 'value' | 'omitted'>> {
+    if (typeof location !== 'object') return { omitted: location }
     const entry = await this.#bodies.entryAt(location.index)
     const reports = entry && this.#reportsOf(entry, positionFrame(location.position))
     const value = reports?.get(positionMessage(location.position) - REPORTS_AT)?.value
     // The value is copied, because a view would keep the whole log entry in memory.
-    return value === undefined ? { ...job, omitted: 'unreadable' } : { ...job, value: new Uint8Array(value) }
+    return value === undefined ? { omitted: 'unreadable' } : { value: new Uint8Array(value) }
   }
 
   #reportsOf(entry: Entry, number: number): JobReports | undefined {
