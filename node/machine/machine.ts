@@ -105,7 +105,7 @@ export class Machine {
       applyFrame(context, this.#group, entry, data)
       continueWork(context)
     }
-    continueFlows(context)
+    if (state.flows.hasWork) continueFlows(context)
     dispatch(context)
     settleArrivals(context)
     const postponedGroups = refillGroups(context)
@@ -187,7 +187,7 @@ export class Machine {
   nextTimerMs(): number | undefined {
     const { work, dirtyQueues, timers, waits, timeMs } = this.#state
     if (work.size > 0 || dirtyQueues.size > 0 || this.#state.bucket.isReleasing) return timeMs
-    if (this.#state.flows.due.first !== undefined) return timeMs
+    if (this.#state.flows.hasWork) return timeMs
     const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }

@@ -92,7 +92,7 @@ const rules: TimerRules = {
 /** Runs the timers that are due by the entry's timestamp. */
 export function runDueTimers(context: ApplyContext): void {
   const { timers, timeMs, clockTimers, clockMs } = context.state
-  runTimers(context, timers, timeMs)
+  if (timers.size > 0 && timers.first!.atMs <= timeMs) runTimers(context, timers, timeMs)
   if (clockTimers.size > 0) runTimers(context, clockTimers, clockMs)
 }
 

@@ -20,7 +20,7 @@ import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispa
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
-import { trackJobs } from './flows/tracking.ts'
+import { trackDeliveries } from './flows/tracking.ts'
 import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -341,6 +341,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     else if (isInTurn) advanceRing(consumer)
   }
   count(state, queue, counts)
+  if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.values())
   if (mayExpire) watchExpiry(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
   for (const made of batches.values()) {
@@ -415,7 +416,6 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
   const held = consumer.isSqsReceive ? withMetadata(range, withSqsReceive(metadata, state.wallMs)) : range
   consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
-  if (consumer.queue.flowJobs !== undefined) trackJobs(state, consumer.queue, range, 'running')
   if (metadata !== undefined) describeRows(batch, metadata, count)
   for (let i = 0; i < count; i++) {
     indexes.push(index)

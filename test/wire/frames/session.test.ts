@@ -114,6 +114,7 @@ describe('kinds of frames', () => {
       control: 3,
       batch: 4,
       pipeline: 5,
+      flow: 6,
       node: 16,
       refusedPublish: 17,
       fire: 18,

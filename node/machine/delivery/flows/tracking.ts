@@ -25,6 +25,22 @@ export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, i
   }
 }
 
+/** Records that the jobs at these log positions are running. One call covers a whole dispatch. */
+export function trackDeliveries(
+  { flows }: State,
+  queue: Queue,
+  batches: Iterable<Record<'indexes' | 'positions', readonly number[]>>,
+): void {
+  for (const { indexes, positions } of batches) {
+    for (const [i, index] of indexes.entries()) {
+      const job = flows.at(queue, { index, position: positions[i]! })
+      if (job === undefined) continue
+      job.state = 'running'
+      job.handle = undefined
+    }
+  }
+}
+
 function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<Job> {
   if (!flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {

@@ -117,6 +117,10 @@ export class Flows<Queue> {
     (a, b) => (a.flow.id - b.flow.id || a.number - b.number) < 0,
   )
 
+  get hasWork(): boolean {
+    return this.unblocked.length + this.due.size > 0
+  }
+
   add(flow: Flow<Queue>): void {
     const key = blockKey(flow.session, flow.sequence)
     this.byId.set(flow.id, flow)
