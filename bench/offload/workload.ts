@@ -68,8 +68,9 @@ async function measure(bench: Bench, messages: number): Promise<Record<string, F
       'RSS MB': memoryMb,
     }
   }
-  // The first round warms up the nodes and the client.
-  await round(false, messages)
+  // The first round warms up the nodes and the client. Its replay also fills the cache of downloaded blocks, which
+  // would otherwise count only in the memory of the longer stream.
+  await round(true, messages)
   const [local, offloaded] = [await round(false, messages), await round(true, messages)]
   const ratios = {
     'append ratio': offloaded['append msgs/s'] / local['append msgs/s'],
