@@ -277,6 +277,8 @@ export const limits = {
   flowJobsMax: 1_000_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
+  /** The highest `maxAttempts` of a queue or a message. */
+  attemptsMax: 10_000,
   /** Longest deduplication window of a message, milliseconds. */
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
   /** Stored deduplication ids. */

@@ -98,6 +98,10 @@ export interface Message<T = unknown> {
   readonly key: string | undefined
   /** The priority that the message was published with, from 0 to 255. Default 4. */
   readonly priority: number
+  /** Only for the message of a group: its partition in the stream. */
+  readonly partition?: number | undefined
+  /** Only for the message of a group: its offset in that partition, the same that a reader of the stream sees. */
+  readonly offset?: number | undefined
   /**
    * Only for queues with `singleActive`: a number that rises each time another consumer becomes active. A database can
    * use it to reject late writes of a previous consumer.
@@ -335,6 +339,14 @@ export class Delivery extends LazyContent implements JobMessage {
 
   get priority(): number {
     return this.row.priority ?? defaults.priority
+  }
+
+  get partition(): number | undefined {
+    return this.row.partition
+  }
+
+  get offset(): number | undefined {
+    return this.row.offset
   }
 
   get fencingToken(): number | undefined {

@@ -22,10 +22,18 @@ export interface PubAck {
   readonly duplicate?: true
 }
 
-/** The confirmation of `stream.append`. A duplicate was not stored again, and has no offset. */
+/**
+ * The confirmation of `stream.append`. A duplicate was not stored again, and has the id, partition and offset of the
+ * first message. It has only the id if the cluster stored that message with release 0.3.0.
+ */
 export type AppendAck =
   | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }
-  | { readonly id: string; readonly partition?: undefined; readonly offset?: undefined; readonly duplicate: true }
+  | {
+      readonly id: string
+      readonly partition?: number | undefined
+      readonly offset?: number | undefined
+      readonly duplicate: true
+    }
 
 /**
  * The confirmation of a message with a `dedupId`, extended by the message's log index and position. The cluster sends
@@ -104,7 +112,13 @@ export function ackOf(identity: SessionIdentity, sequence: number, result: Resul
   if (offset !== undefined) return { id: identity.messageId(sequence), partition, offset } as PubAck
   const location = index !== undefined && { index, position }
   if (result.session === undefined) return { id: identity.messageId(sequence), ...location }
-  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true, ...location }
+  const appended = result.firstOffset !== undefined && { partition: result.firstPartition, offset: result.firstOffset }
+  return {
+    id: identity.messageId(result.sequence as number, result.session as number),
+    duplicate: true,
+    ...location,
+    ...appended,
+  }
 }
 
 /** The common part of commands, transactions and batches. Each of them is sent in a frame of its own. */

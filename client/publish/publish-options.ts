@@ -40,6 +40,11 @@ export interface MessageOptions {
    */
   readonly ttlMs?: number | undefined
   /**
+   * The message becomes a dead letter after this many failures, from 1 to 10,000. It replaces the `maxAttempts` of each
+   * queue, but does not exceed an operator's override. The groups of a stream ignore it. Default: the queue's.
+   */
+  readonly maxAttempts?: number | undefined
+  /**
    * With `true` the call fails with `Unroutable` if no queue or stream is bound to the topic. With `false` such a
    * message is confirmed and discarded. Default: the client's `requireQueue`.
    */
@@ -65,7 +70,7 @@ export interface PublishOptions extends MessageOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** Options of `stream.append`. `priority` and `ttlMs` apply only in the queues that get the message too. */
+/** Options of `stream.append`. `priority`, `ttlMs` and `maxAttempts` apply only in the queues that get the message too. */
 export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {
   /**
    * Makes the append conditional: it fails with `Conflict` unless the last message with its `key` has this offset. With
@@ -85,6 +90,7 @@ export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
   'delayMs',
   'deliverAt',
   'ttlMs',
+  'maxAttempts',
   'requireQueue',
   'dedupId',
   'dedupMs',
@@ -106,7 +112,7 @@ export function attributesOf(
   requiresQueue: boolean,
 ): MessageAttributes | undefined {
   if (options === undefined) return requiresQueue ? queueRequired : undefined
-  const { key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId, dedupMs } = options
+  const { key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId, dedupMs, maxAttempts } = options
   if (delayMs !== undefined && deliverAt !== undefined) {
     throw new MeshError('Validation', 'a message has delayMs or deliverAt, not both')
   }
@@ -115,13 +121,15 @@ export function attributesOf(
   const validDelayMs = delayMs === undefined ? 0 : delay('delayMs', delayMs, limits.ageMsMax)
   const isOrdered = key !== undefined || priority !== undefined
   const isTimed = validDelayMs > 0 || deliverAt !== undefined || ttlMs !== undefined
-  if (!isOrdered && !isTimed && dedupId === undefined) return needsQueue ? queueRequired : undefined
+  if (!isOrdered && !isTimed && dedupId === undefined && maxAttempts === undefined)
+    return needsQueue ? queueRequired : undefined
   return {
     key: key === undefined ? undefined : checkText('key', key),
     priority: priority === undefined ? undefined : wholeNumber('priority', priority, 0, limits.priorityMax),
     delayMs: validDelayMs === 0 ? undefined : validDelayMs,
     deliverAtMs: deliverAt === undefined ? undefined : time('deliverAt', deliverAt),
     ttlMs: ttlMs === undefined ? undefined : delay('ttlMs', positive('ttlMs', ttlMs, 0), limits.ageMsMax),
+    maxAttempts: maxAttempts === undefined ? undefined : wholeNumber('maxAttempts', maxAttempts, 1, limits.attemptsMax),
     requireQueue: needsQueue ? 1 : undefined,
     dedupId: dedupId === undefined ? undefined : checkText('dedupId', dedupId),
     dedupMs: dedupId === undefined ? undefined : dedupWindowMs(dedupMs),

@@ -7,6 +7,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
+import { MAX_ATTEMPTS_VERSION } from '../../wire/message/attributes.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
 import { FLOWS_VERSION } from '../../wire/model/flows/flow.ts'
 import {
@@ -212,15 +213,8 @@ export class Publisher {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
-    // A cluster that keeps job results supports every transaction, so the machine version needs no check then.
-    const untilSupported =
-      reported !== undefined
-        ? this.#untilReported(reported)
-        : content.newFeature !== undefined
-          ? this.#untilInForce(STREAMS_VERSION, `${content.newFeature} in transactions`)
-          : content.isFlow
-            ? this.#untilInForce(FLOWS_VERSION, 'flows')
-            : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+    const untilInForce = this.#untilTransactionSupported(content)
+    const untilSupported = reported === undefined ? untilInForce : this.#untilReported(reported, untilInForce)
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
       this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
@@ -236,10 +230,18 @@ export class Publisher {
     return this.prepared(enqueuing)
   }
 
-  #untilReported(reported: Promise<unknown>): Wait {
+  #untilTransactionSupported({ isFlow, hasMaxAttempts, newFeature }: TransactionContent): Wait | undefined {
+    if (isFlow) return this.#untilInForce(FLOWS_VERSION, 'flows')
+    if (hasMaxAttempts) return this.#untilMaxAttempts()
+    if (newFeature !== undefined) return this.#untilInForce(STREAMS_VERSION, `${newFeature} in transactions`)
+    return this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+  }
+
+  #untilReported(reported: Promise<unknown>, before: Wait | undefined): Wait {
     const passed = reported.then((value) => ({ value }))
     const problem = 'the cluster did not confirm the results of the transaction'
-    return (leftMs, signal) => awaitValidation(passed, this.#clock, leftMs, signal, problem)
+    const wait: Wait = (leftMs, signal) => awaitValidation(passed, this.#clock, leftMs, signal, problem)
+    return before === undefined ? wait : async (leftMs, signal) => wait(await before(leftMs, signal), signal)
   }
 
   #enqueueTransaction(
@@ -302,8 +304,9 @@ export class Publisher {
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
     validation: Promise<ValidationResult> | undefined,
-    untilSupported: Wait | undefined,
+    wait: Wait | undefined,
   ): Promise<PubAck> {
+    const untilSupported = message.attributes?.maxAttempts === undefined ? wait : this.#untilMaxAttempts()
     if (
       validation === undefined &&
       untilSupported === undefined &&
@@ -445,6 +448,11 @@ export class Publisher {
     }
     const names = Object.entries(attributes).flatMap(([name, value]) => (value === undefined ? [] : [`'${name}'`]))
     return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
+  }
+
+  /** A cluster that supports `maxAttempts` of messages supports everything else that a message can need. */
+  #untilMaxAttempts(): Wait | undefined {
+    return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }
 
   /**

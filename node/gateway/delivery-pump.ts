@@ -161,6 +161,11 @@ export class DeliveryPump {
       if (delivery === undefined) break
       isTooLarge = delivery.message.length + REST_BYTES_MAX > clientFrameBytesMax
       if (isTooLarge) break
+      const location = effect.locations?.[row]
+      if (location !== undefined) {
+        delivery.partition = location.partition
+        delivery.offset = location.offsetBase + effect.positions[row]!
+      }
       const whole =
         deaths === undefined
           ? delivery

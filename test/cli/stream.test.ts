@@ -123,14 +123,14 @@ describe('the settings of a stream', () => {
   })
 })
 
-it('stream append prints the offset, which a duplicate does not have', async () => {
+it('stream append prints the offset, for a duplicate that of the first message', async () => {
   await filled([])
   const append = (...args: string[]) => mesh('stream', 'append', 'orders', 'new', ...args)
   expect(await append('a')).toEqual({ code: 0, stdout: expect.stringMatching(/^published \S+ at 0:0\n$/), stderr: '' })
   const once = ['{"n":1}', '-j', '--dedup-id', 'x', '--json']
   const [first] = objectsIn(await append(...once))
   expect(first).toEqual({ published: 1, lastId: expect.any(String), partition: 0, offset: 1 })
-  expect(objectsIn(await append(...once))).toEqual([{ published: 0, lastId: first.lastId }])
+  expect(objectsIn(await append(...once))).toEqual([{ ...first, published: 0 }])
   const lines = await runCli(['stream', 'append', 'orders', 'log', '--lines', '--json'], {
     input: 'b\nc\n',
     environment,

@@ -44,6 +44,18 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     return acks
   }
 
+  it('gets the partition and offset of each message, also after a removal, a retry and a redrive', async () => {
+    await orders.declare({ retention: 'forever', partitions: 3 })
+    const acks = await append(upTo(3_000), (n) => `key${n % 700}`)
+    await group.declare({ match: 'a' })
+    await group.remove(acks.splice(5, 1)[0]!.id)
+    const [retried, rejected] = await group.receive({ max: 2 })
+    await Promise.all([retried!.nack(), rejected!.reject()])
+    await client.queue('meshmq.dead-letters').redrive()
+    const messages = (await drain()).sort((a, b) => Number(a.body) - Number(b.body))
+    expect(messages.map(({ id, partition, offset }) => ({ id, partition, offset }))).toEqual(acks)
+  })
+
   it('gets each message once, with its id and time, whatever other groups do', async () => {
     const acks = await append(upTo(3_000))
     const published = mesh.now

@@ -92,8 +92,10 @@ describe('a stream', () => {
   it('stores a dedupId once, whatever the topic, until it is deleted', async () => {
     const other = client.stream('other')
     for (const stream of [orders, other]) await stream.declare({ retention: 'forever' })
+    await appendAll([0])
     const { id } = await orders.append('a', 1, { dedupId: 'x' })
-    expect(await orders.append('b', 2, { dedupId: 'x' })).toEqual({ id, duplicate: true })
+    await appendAll([0])
+    expect(await orders.append('b', 2, { dedupId: 'x' })).toEqual({ id, duplicate: true, partition: 0, offset: 1 })
     expect(await other.append('a', 3, { dedupId: 'x' })).toMatchObject({ offset: 0 })
     await orders.delete()
     await orders.declare({ retention: 'forever' })

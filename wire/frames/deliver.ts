@@ -47,6 +47,8 @@ const rowExtras = {
   deaths: Array.isArray,
   key: (value: unknown) => typeof value === 'string',
   priority: Number.isInteger,
+  partition: Number.isInteger,
+  offset: Number.isSafeInteger,
   exchange: (value: unknown) => typeof value === 'string',
   dispatchTopic: (value: unknown) => typeof value === 'string',
 } as const
@@ -120,8 +122,12 @@ function encodeExtras(
   if (keepsResults) extras.keepsResults = true
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
-    const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
-    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic) === undefined) continue
+    const { deaths, key, priority, exchange, dispatchTopic, partition, offset } = deliveries[row]!
+    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic ?? offset) === undefined) continue
+    if (offset !== undefined) {
+      extras.partition = withValue(extras.partition, length, row, partition)
+      extras.offset = withValue(extras.offset, length, row, offset)
+    }
     if (deaths !== undefined) extras.deaths = withValue(extras.deaths, length, row, deaths)
     if (key !== undefined) extras.key = withValue(extras.key, length, row, key)
     if (priority !== undefined) extras.priority = withValue(extras.priority, length, row, priority)
@@ -187,6 +193,8 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             deaths: valueAt(extras.deaths, i),
             key: valueAt(extras.key, i),
             priority: valueAt(extras.priority, i),
+            partition: valueAt(extras.partition, i),
+            offset: valueAt(extras.offset, i),
             exchange: valueAt(extras.exchange, i),
             dispatchTopic: valueAt(extras.dispatchTopic, i),
           },

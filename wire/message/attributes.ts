@@ -53,6 +53,8 @@ export interface MessageAttributes {
    * chooses. Since machine version 6.
    */
   readonly partition?: number | undefined
+  /** The failures after which the message becomes a dead letter. 0: as its queue says. Since machine version 6. */
+  readonly maxAttempts?: number | undefined
 }
 
 /** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
@@ -60,6 +62,8 @@ type OwnAttribute = 'key' | 'priority' | 'dedupId'
 export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 
 type AttributeName = keyof MessageAttributes
+
+export const MAX_ATTEMPTS_VERSION = 6
 
 interface AttributeType {
   /** The maximum number of bytes of a string, or the highest value of a number. */
@@ -85,6 +89,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   stream: { max: limits.nameBytesMax, isText: true, machineVersion: 5 },
   keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
   partition: { max: 2 ** 31 - 1, machineVersion: 6 },
+  maxAttempts: { max: limits.attemptsMax, machineVersion: MAX_ATTEMPTS_VERSION },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -139,6 +144,7 @@ export class AttributeWriter {
     if (stream !== undefined) this.#put(message, indexes.stream, this.#numberOf(stream))
     if (keyWrite !== undefined) this.#put(message, indexes.keyWrite, keyWrite + 1)
     if (attributes.partition !== undefined) this.#put(message, indexes.partition, attributes.partition + 1)
+    if (attributes.maxAttempts !== undefined) this.#put(message, indexes.maxAttempts, attributes.maxAttempts + 1)
   }
 
   #put(message: number, index: number, value: number): void {
@@ -276,6 +282,7 @@ export class AttributeReader {
       stream: this.#frequentTextIn(stream, message),
       keyWrite: this.#numberIn(keyWrite, message),
       partition: this.#numberIn(this.#columns.partition, message),
+      maxAttempts: this.#numberIn(this.#columns.maxAttempts, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 

@@ -68,6 +68,9 @@ export interface OutgoingDelivery {
   /** The key and the priority with which the message was published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined
+  /** Where the message is in its stream. The node adds both to the deliveries of a stream group. */
+  partition?: number | undefined
+  offset?: number | undefined
   /**
    * The topic by which the client chooses the handler for a message that came from another queue, if the message's own
    * topic matches no binding of this queue. It is the topic that the message had when it was in this queue before, or

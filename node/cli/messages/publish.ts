@@ -32,6 +32,7 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
   readonly ttl?: number
   readonly key?: string
   readonly priority?: number
+  readonly maxAttempts?: number
   readonly requireQueue?: boolean
   readonly dedupId?: string
   readonly json?: boolean
@@ -187,6 +188,11 @@ function addMessageOptions(
 function addDeliveryOptions(command: Command): void {
   command
     .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))
+    .option(
+      '--max-attempts <n>',
+      "failures until it becomes a dead letter (default: the queue's)",
+      parseInteger(1, limits.attemptsMax),
+    )
     .option('--delay <duration>', 'delay the message by this time, such as 5s', parseDuration(0, limits.ageMsMax))
     .addOption(
       new Option('--at <time>', 'delay the message until this time, such as 2027-01-31T09:00')
@@ -297,8 +303,18 @@ async function publishEach(
 }
 
 function publishOptions(options: PublishCommandOptions): PublishOptions {
-  const { header = {}, key, priority, delay: delayMs, at: deliverAt, ttl: ttlMs, requireQueue, dedupId } = options
-  const given = Object.entries({ key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId }).filter(
+  const {
+    header = {},
+    key,
+    priority,
+    delay: delayMs,
+    at: deliverAt,
+    ttl: ttlMs,
+    requireQueue,
+    dedupId,
+    maxAttempts,
+  } = options
+  const given = Object.entries({ key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId, maxAttempts }).filter(
     ([, value]) => value !== undefined,
   )
   return { headers: header, ...Object.fromEntries(given) }

@@ -7,7 +7,7 @@
  * Messages that the retention has removed since the leader read them are left out: they already count as missed.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { enqueueInGroup, missedBetween, partsAround, sealedPartitionOf } from '../delivery/groups.ts'
+import { enqueueInGroup, missedBetween, sealedPartitionOf } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
 import { recordUnmatched } from '../delivery/unmatched.ts'
 import { readBackfillFrame } from '../entry/backfill-frame.ts'
@@ -47,7 +47,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   forgetFailuresById(context.state, group.queue, firstId, range.count)
   cursor.takenMs = backfill.publishedMs
   const whole = { ...range, bytes: published.size(skipped, range.count), envelope: envelopeOf(published, 0) }
-  for (const part of partsAround(whole, firstBackfilled, removed)) enqueueInGroup(context, group, part)
+  enqueueInGroup(context, group, whole, partition, firstBackfilled, removed)
 }
 
 /** After the group's last backfill, the receives that have waited for it beyond their timeouts need wait no longer. */

@@ -51,7 +51,7 @@ import type { Queue, Route, Session } from '../state/state.ts'
 import { payerOf, paysForDisk } from '../state/usage/payers.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
 import { applyFlow } from './flow.ts'
-import { positionOf, reportOffsets } from './receipts.ts'
+import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
 /**
@@ -298,7 +298,8 @@ function publishRange(
     context.routing -= state.rules.countsSplitRanges ? Math.max(ranges, recipients) : recipients
     session.lastSequence += taken
     i += taken
-    if (taken > 0 && hasId && retainsId(routed)) remember(state, session, name!, attributes!.dedupMs)
+    if (taken > 0 && hasId && retainsId(routed))
+      remember(state, session, name!, attributes!.dedupMs, appendedAt(state, routed, frame, i - 1))
     if (i < end) {
       const rejected = i
       i = reject(context, session, to, i, end, rejection ?? rejectionWhenFull(state, routed))

@@ -8,9 +8,10 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { partitionFor } from '../delivery/streams.ts'
 import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import type { FirstMessage } from '../state/dedup/ids.ts'
 import type { Attachment } from '../state/effect.ts'
 import { retainOutcome } from '../state/outcomes.ts'
-import type { Session, Stream } from '../state/state.ts'
+import type { Route, Session, State, Stream } from '../state/state.ts'
 
 /**
  * Tells the publisher at which offsets the stream has stored `count` messages of the frame, from message number `first`
@@ -42,6 +43,18 @@ export function reportOffsets(
     context.receipt = { frame: context.frame, stream, first, result }
     retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
   }
+}
+
+/** The partition and offset to keep with the dedup id of message `i`, which was just stored, if it is an append. */
+export function appendedAt(
+  { rules }: State,
+  { target }: Route,
+  frame: PublishFrame,
+  i: number,
+): FirstMessage['appended'] {
+  if (target === undefined || !rules.keepsOffsets) return undefined
+  const partition = partitionFor(target, frame, i)
+  return { partition, offset: target.partitions[partition]!.next - 1 }
 }
 
 /** The position in the log of this message of the current frame. */

@@ -28,7 +28,7 @@ import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
-import { positionOf } from './receipts.ts'
+import { appendedAt, positionOf } from './receipts.ts'
 
 /** A validated message of the transaction. */
 interface Validated {
@@ -76,10 +76,12 @@ export function applyTransaction(
       if (position !== undefined) retainOutcome(context, session, to, { sequence, result: position })
       mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
       store(context, routed, frame, i, 1, attributes)
-      if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
+      if (name !== undefined) remember(state, session, name, attributes?.dedupMs, appendedAt(state, routed, frame, i))
     } else {
       state.totals.duplicates++
-      retainOutcome(context, session, to, { sequence, result: { ...duplicateOf(original), ...position } })
+      // A transaction returns no offsets.
+      const first = duplicateOf({ ...original, appended: undefined })
+      retainOutcome(context, session, to, { sequence, result: { ...first, ...position } })
     }
   }
   // Settle the rejected deliveries last, since their dead letters get order keys that follow those of the frame's

@@ -68,6 +68,15 @@ export interface DeadLetterSource {
   readonly keepsKey: boolean
 }
 
+/** Where a stream group has read a message. */
+export interface StreamLocation {
+  /** The id of the stream. */
+  readonly stream: number
+  readonly partition: number
+  /** The message's offset minus its position in its log entry, which is the same for all messages of a range. */
+  readonly offsetBase: number
+}
+
 export interface MessageMetadata {
   /** The number of failed deliveries since the message was enqueued in its current queue. */
   readonly failures: number
@@ -95,6 +104,10 @@ export interface MessageMetadata {
    * messages that may come to a queue with `maxBytes` need it.
    */
   readonly bytes: number
+  /** The publisher's limit of failures, which replaces that of the queue. 0: none. */
+  readonly maxAttempts: number
+  /** Set if a stream group has read the message. It is kept in every queue, for a redrive back into the group. */
+  readonly location: StreamLocation | undefined
   /** Messages with the same key are delivered one after the other. */
   readonly key: string | undefined
   /** The priority level in its queue (state/priorities.ts). */
@@ -150,6 +163,8 @@ const none: MessageMetadata = {
   ...forEver,
   enqueuedMs: 0,
   bytes: 0,
+  maxAttempts: 0,
+  location: undefined,
   key: undefined,
   priority: defaults.priority,
   given: undefined,
@@ -195,8 +210,8 @@ export function withDeadLetterRecord(
 
 /** The fields that a message keeps when it moves to another queue. */
 function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
-  const { bytes, key, priority, given, sent, movedFrom, charge } = metadata
-  return { bytes, key, priority, given, sent, movedFrom, charge }
+  const { bytes, key, priority, given, sent, movedFrom, charge, maxAttempts, location } = metadata
+  return { bytes, maxAttempts, location, key, priority, given, sent, movedFrom, charge }
 }
 
 /**
@@ -317,12 +332,12 @@ export function ordered(
 }
 
 /**
- * Returns the metadata with which a delayed or moved message is enqueued. Only its size, key, priority, destination,
- * first queue and charge are kept.
+ * Returns the metadata with which a delayed or moved message is enqueued. Only its `keptFields` are kept.
  */
 export function freshMetadata(metadata = none): MessageMetadata | undefined {
   const { bytes, key, priority, given, sent, movedFrom } = metadata
-  if (sent !== undefined || movedFrom !== undefined) return { ...none, ...keptFields(metadata) }
+  if (sent !== undefined || movedFrom !== undefined || metadata.maxAttempts > 0 || metadata.location !== undefined)
+    return { ...none, ...keptFields(metadata) }
   return withCharge(withSize(ordered(key, priority, given), bytes), metadata.charge)
 }
 
@@ -338,6 +353,14 @@ export function withCharge(
   if (metadata !== undefined && metadata !== none) return { ...metadata, charge }
   if (!charged.has(charge)) charged.set(charge, { ...none, charge })
   return charged.get(charge)
+}
+
+export function withMaxAttempts(metadata: MessageMetadata | undefined, maxAttempts = 0): MessageMetadata | undefined {
+  return maxAttempts === 0 ? metadata : { ...(metadata ?? none), maxAttempts }
+}
+
+export function withLocation(metadata = none, location: StreamLocation): MessageMetadata {
+  return { ...metadata, location }
 }
 
 /** Returns the metadata with the destination to which the message was published. */
@@ -397,6 +420,8 @@ export function withTimes(
     expiresMs,
     enqueuedMs,
     bytes,
+    maxAttempts: metadata.maxAttempts,
+    location: metadata.location,
     key,
     priority,
     given,
@@ -426,6 +451,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   const { failures, crashCount, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = metadata
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
+  if (metadata.maxAttempts > 0 || metadata.location !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
   if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0 || metadata.movedFrom !== undefined) return metadata
   if (metadata.charge !== undefined) return metadata
@@ -448,6 +474,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
   if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority || a.firstTakenMs !== b.firstTakenMs)
     return false
+  if (a.maxAttempts !== b.maxAttempts || !isSameLocation(a.location, b.location)) return false
   if (a.given !== b.given || a.sent !== b.sent || !isSameError(a.lastError, b.lastError)) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.movedBackAt !== b.movedBackAt || a.movedFrom !== b.movedFrom) return false
@@ -464,6 +491,10 @@ export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean 
   if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
   if (a.child?.session !== b.child?.session || a.child?.sequence !== b.child?.sequence) return false
   return a.pushedAt === b.pushedAt && isSameError(a.error, b.error)
+}
+
+function isSameLocation(a: StreamLocation | undefined, b: StreamLocation | undefined): boolean {
+  return a === b || (a?.offsetBase === b?.offsetBase && a?.partition === b?.partition && a?.stream === b?.stream)
 }
 
 function isSameError(a: ErrorLocation | undefined, b: ErrorLocation | undefined): boolean {

@@ -40,6 +40,8 @@ const firstVersions = {
    * records its creator. A declaration that changes nothing needs only the permission to see its object.
    */
   hasFinePermissions: 6,
+  /** The messages of a stream group, and the dedup ids of appends, keep their partition and offset. */
+  keepsOffsets: 6,
   /** Users and virtual hosts have metadata. */
   hasMetadata: 6,
   /** A redrive or move records that `endRedrive` has cancelled it. */

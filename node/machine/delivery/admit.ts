@@ -9,9 +9,10 @@ import {
   roundedSize,
   withCharge,
   withDestination,
+  withMaxAttempts,
   withSize,
 } from '../backlog/message-metadata.ts'
-import type { MessageRange } from '../backlog/order-key.ts'
+import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { messagePosition, positionMessage } from '../entry/entry.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isStored, type Recipients } from '../routing/streams.ts'
@@ -185,11 +186,13 @@ function partsOf(published: PublishFrame, first: number, count: number, stored: 
 }
 
 /**
- * Whether a publish can take the fast path: it has no TTL or delay, and no queue needs to store a priority, size, TTL
- * or destination with it. `append` then adds the messages, and one call of `finishAppend` updates the counters.
+ * Whether a publish can take the fast path: it has no TTL, delay or `maxAttempts`, and no queue needs to store a
+ * priority, size, TTL or destination with it. `append` then adds the messages, and one call of `finishAppend`
+ * updates the counters.
  */
 export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
-  if (attributes?.ttlMs !== undefined || isLater(state, attributes)) return false
+  if (attributes?.ttlMs !== undefined || attributes?.maxAttempts !== undefined || isLater(state, attributes))
+    return false
   for (const queue of queues) {
     if (queue.settings.maxPriority !== undefined || countsBytes(state, queue)) return false
     if (storedDestinationOf(state, queue) !== 'nothing') return false
@@ -289,7 +292,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
   const [part] = partsOf(published, i, 1, storedDestinationOf(state, queue))
   const sized = withSize(
-    metadataIn(state, queue, published, part!),
+    withMaxAttempts(metadataIn(state, queue, published, part!), published.commonAttributesOf(i)?.maxAttempts),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
   const metadata = withCharge(sized, chargeInQueue(state, state.usage.payer, published.size(i)))
@@ -326,10 +329,11 @@ function dueOf(state: State, attributes: CommonAttributes | undefined): DueTime 
 function storeRange(
   context: ApplyContext,
   queue: Queue,
-  range: MessageRange,
+  published: MessageRange,
   attributes: CommonAttributes | undefined,
 ): void {
-  const { ttlMs, delayMs, deliverAtMs } = attributes ?? {}
+  const { ttlMs, delayMs, deliverAtMs, maxAttempts } = attributes ?? {}
+  const range = maxAttempts ? withMetadata(published, withMaxAttempts(published.metadata, maxAttempts)) : published
   if (queue.flowJobs !== undefined && isBlocked(context.state.flows.at(queue, range)))
     block(context.state, queue, range, ttlMs)
   else if (!isLater(context.state, attributes)) enqueue(context, queue, range, ttlMs)

@@ -94,9 +94,15 @@ function excessOfUser(state: State, user: string, count: number, characters: num
 /**
  * Retains a dedup id for `forMs`, with the id of the message just applied, which later duplicates get as their result.
  */
-export function remember(state: State, session: Session, name: DedupKey, forMs = 0): void {
+export function remember(
+  state: State,
+  session: Session,
+  name: DedupKey,
+  forMs = 0,
+  appended?: FirstMessage['appended'],
+): void {
   if (forMs === 0) return
-  const first = { session: session.id, sequence: session.lastSequence }
+  const first = { session: session.id, sequence: session.lastSequence, appended }
   const { dedup, timeMs } = state
   const isCounted = session.user !== '' || name.queue !== 0
   const account = isCounted ? dedup.accounts.open(state.rules.hasQuotas ? session.user : '', name.queue) : undefined
@@ -121,7 +127,11 @@ export function releaseDedupId(state: State, queue: Queue, { dedupId, session, s
   timers.setNoLater(dedupExpiry, dedup.dueMs)
 }
 
-/** The result for the publisher of a duplicate: the session and sequence of the first message. */
-export function duplicateOf({ session, sequence }: FirstMessage): NonNullable<OutcomeNotice['result']> {
-  return { session, sequence }
+/**
+ * The result for the publisher of a duplicate, which identifies the first message. It has no field `offset`, since
+ * clients take that as the confirmation of a new append.
+ */
+export function duplicateOf({ session, sequence, appended }: FirstMessage): NonNullable<OutcomeNotice['result']> {
+  if (appended === undefined) return { session, sequence }
+  return { session, sequence, firstPartition: appended.partition, firstOffset: appended.offset }
 }

@@ -10,6 +10,7 @@ import {
   type DeadLetterRecord,
   isPossiblePoison,
   type MessageMetadata,
+  type StreamLocation,
   withSqsReceive,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
@@ -273,10 +274,21 @@ export interface Batch {
   readonly deaths: (readonly DeadLetterRecord[])[]
   /** True for the messages that came from another queue. The array has holes for the others. */
   readonly transferred: true[]
+  /** Where the messages are in the stream, if the queue is a stream group. */
+  locations: StreamLocation[] | undefined
 }
 
 export function emptyBatch(consumer: Consumer, firstDelivery: number): Batch {
-  return { consumer, firstDelivery, indexes: [], positions: [], attempts: [], deaths: [], transferred: [] }
+  return {
+    consumer,
+    firstDelivery,
+    indexes: [],
+    positions: [],
+    attempts: [],
+    deaths: [],
+    transferred: [],
+    locations: undefined,
+  }
 }
 
 interface Counts {
@@ -429,10 +441,16 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
 }
 
 /**
- * Records in the batch the dead-letter records of the next `count` messages, and whether they came from another queue.
- * Ordinary messages leave holes in these arrays.
+ * Records in the batch the dead-letter records of the next `count` messages, whether they came from another queue,
+ * and where they are in a group's stream. Ordinary messages leave holes in these arrays.
  */
-export function describeRows({ indexes, deaths, transferred }: Batch, metadata: MessageMetadata, count: number): void {
+export function describeRows(batch: Batch, metadata: MessageMetadata, count: number): void {
+  const { indexes, deaths, transferred } = batch
+  const { location } = metadata
+  if (location !== undefined && location.stream === batch.consumer.queue.group?.stream.id) {
+    batch.locations ??= []
+    for (let i = 0; i < count; i++) batch.locations[indexes.length + i] = location
+  }
   for (let i = 0; i < count && metadata.deaths.length > 0; i++) deaths[indexes.length + i] = metadata.deaths
   for (let i = 0; i < count && metadata.transfer !== undefined; i++) transferred[indexes.length + i] = true
 }
@@ -455,7 +473,7 @@ function count(state: State, queue: Queue, { delivered, redelivered }: Counts): 
 }
 
 export function deliverEffect(to: Attachment, batch: Batch): Deliver {
-  const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred } = batch
+  const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred, locations } = batch
   const fence = fenceOf(consumer)
   return {
     type: 'deliver',
@@ -467,6 +485,7 @@ export function deliverEffect(to: Attachment, batch: Batch): Deliver {
     attempts,
     ...(deaths.length > 0 && { deaths }),
     ...(transferred.length > 0 && { transferred }),
+    ...(locations && { locations }),
     ...(fence && { fence }),
   }
 }

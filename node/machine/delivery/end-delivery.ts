@@ -133,10 +133,10 @@ function applyFault(
   // redrives and statistics find it.
   if (fault === 'none' || (fault === 'crash' && range.metadata?.isDead)) requeue(context, queue, range, dueMs, true)
   else if (fault === 'failure')
-    fail(context, consumer, row, range, how, firstRow, how.isByRule ? ruleOf(context.state, queue) : undefined)
+    fail(context, consumer, row, range, how, firstRow, how.isByRule ? ruleOf(context.state, queue, range) : undefined)
   // A possible poison message was the only message of its consumer, so it has caused the crash.
   else if (isPossiblePoison(range.metadata))
-    fail(context, consumer, row, range, how, firstRow, ruleOf(context.state, queue) ?? {})
+    fail(context, consumer, row, range, how, firstRow, ruleOf(context.state, queue, range) ?? {})
   else requeue(context, queue, withMetadata(range, withCrash(range.metadata)), dueMs, true)
 }
 
@@ -154,7 +154,9 @@ function fail(
   let metadata = withFailure(range.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
   state.totals.failed += range.count
-  if (failures >= maxAttemptsOf(state, queue)) {
+  const maxAttempts = maxAttemptsOf(state, queue, range)
+  // In the default dead-letter queue only a rejection deletes a message, and a failure does not.
+  if (maxAttempts !== undefined && failures >= maxAttempts && queue.name !== DEAD_LETTERS) {
     if (wouldOvertake(consumer, firstRow, range)) {
       requeue(context, queue, withMetadata(range, metadata), 0)
       return
@@ -166,7 +168,7 @@ function fail(
     deadLetterFailed(context, consumer, range, how.error)
     return
   }
-  const isUnlimited = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
+  const isUnlimited = maxAttempts === undefined && queue.name !== DEAD_LETTERS
   if (failures === FAILURES_REPORTED && isUnlimited) {
     state.totals.failedOften += range.count
     context.effects.push({ type: 'failsOften', queue: queue.name, failures })
@@ -217,14 +219,14 @@ function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number,
 }
 
 /** The queue's retry rule. `maxAttempts` implies the default rule, so that the attempts outlast a short outage. */
-function ruleOf(state: State, queue: Queue): RetryRule | undefined {
-  return settingOf(state, queue, 'retry') ?? (settingOf(state, queue, 'maxAttempts') === undefined ? undefined : {})
+function ruleOf(state: State, queue: Queue, range: MessageRange): RetryRule | undefined {
+  return settingOf(state, queue, 'retry') ?? (maxAttemptsOf(state, queue, range) === undefined ? undefined : {})
 }
 
-/** The default dead-letter queue has no `maxAttempts`: only a rejection deletes a dead letter, a failure does not. */
-function maxAttemptsOf(state: State, queue: Queue): number {
-  const maxAttempts = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'maxAttempts')
-  return maxAttempts ?? Number.POSITIVE_INFINITY
+/** A message's own `maxAttempts` replaces the queue's, up to an operator's override, unless it is a dead letter here. */
+function maxAttemptsOf(state: State, queue: Queue, { metadata }: MessageRange): number | undefined {
+  if (!metadata?.maxAttempts || metadata.isDead) return settingOf(state, queue, 'maxAttempts')
+  return Math.min(metadata.maxAttempts, state.overrides.of(queue).maxAttempts ?? metadata.maxAttempts)
 }
 
 /**

@@ -6,7 +6,14 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { roundedSize, withCharge, withDestination, withSize } from '../backlog/message-metadata.ts'
+import {
+  roundedSize,
+  type StreamLocation,
+  withCharge,
+  withDestination,
+  withLocation,
+  withSize,
+} from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import {
   BACKFILL_AHEAD_BYTES,
@@ -207,7 +214,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
       const bytes = Math.ceil((range.bytes * count) / range.count)
       const whole = { index: range.index, position: range.position + skipped, count, bytes, envelope: range.envelope }
       const removed = cursor.removed.take(number, offset - count, offset)
-      for (const part of partsAround(whole, offset - count, removed)) enqueueInGroup(context, group, part)
+      enqueueInGroup(context, group, whole, number, offset - count, removed)
       work += removed.length
       taken += count
       if (count < alike) break
@@ -220,7 +227,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
 /**
  * Splits a range that begins at `offset` into the parts between the `removed` offsets, which must all lie in the range.
  */
-export function partsAround(range: LoggedRange, offset: number, removed: readonly number[]): LoggedRange[] {
+function partsAround(range: LoggedRange, offset: number, removed: readonly number[]): LoggedRange[] {
   if (removed.length === 0) return [range]
   return [...removed, offset + range.count].flatMap((end, i) => {
     const first = i === 0 ? offset : removed[i - 1]! + 1
@@ -231,12 +238,25 @@ export function partsAround(range: LoggedRange, offset: number, removed: readonl
 }
 
 /**
- * Enqueues messages of the stream in the group. They count toward the quota `diskBytes` of the group's creator, since
+ * Enqueues a range that begins at `offset` in the group, without the `removed` offsets.
+ * The messages count toward the quota `diskBytes` of the group's creator, since
  * the group keeps them whatever the stream's retention, and their publisher cannot remove them there.
  */
-export function enqueueInGroup(context: ApplyContext, { queue, cursor }: StreamGroup, range: LoggedRange): void {
-  cursor.countTaken(queue.backlog.length, range.count, range.bytes)
-  enqueueLogged(context, queue, range, undefined, queue.creator)
+export function enqueueInGroup(
+  context: ApplyContext,
+  { queue, cursor, stream }: StreamGroup,
+  range: LoggedRange,
+  partition: number,
+  offset: number,
+  removed: readonly number[],
+): void {
+  const location = context.state.rules.keepsOffsets
+    ? { stream: stream.id, partition, offsetBase: offset - range.position }
+    : undefined
+  for (const part of partsAround(range, offset, removed)) {
+    cursor.countTaken(queue.backlog.length, part.count, part.bytes)
+    enqueueLogged(context, queue, part, undefined, queue.creator, location)
+  }
 }
 
 /**
@@ -249,6 +269,7 @@ export function enqueueLogged(
   range: LoggedRange,
   { orderIndex, orderNumber } = context.nextOrderKey(range.count),
   payer = range.payer,
+  location?: StreamLocation,
 ): MessageRange {
   const { state } = context
   const { index, position, count, bytes, envelope } = range
@@ -257,7 +278,8 @@ export function enqueueLogged(
   const sized = isSized ? withSize(ordered, roundedSize(Math.ceil(bytes / count))) : ordered
   const routable =
     storedDestinationOf(state, queue) === 'nothing' ? sized : withDestination(sized, envelopeDestination(envelope))
-  const metadata = withCharge(routable, chargeInQueue(state, payer, Math.ceil(bytes / count)))
+  const located = location === undefined ? routable : withLocation(routable, location)
+  const metadata = withCharge(located, chargeInQueue(state, payer, Math.ceil(bytes / count)))
   state.totals.joined += count
   const enqueued = { index, position, count, attempts: 0, orderIndex, orderNumber, metadata }
   enqueue(context, queue, enqueued)

@@ -13,7 +13,7 @@ import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.
 import type { ReceivedRow } from '../../../wire/model/detached.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
-import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord, StreamLocation } from '../backlog/message-metadata.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import type { Tail } from '../stream/tail.ts'
 import type { JobResult } from './results.ts'
@@ -106,6 +106,8 @@ export type Effect =
       readonly deaths?: readonly (readonly DeadLetterRecord[] | undefined)[]
       /** For each delivery, true if its message came from another queue. The other deliveries leave holes. */
       readonly transferred?: readonly (true | undefined)[]
+      /** For each delivery of a stream group, where its message is in the stream. */
+      readonly locations?: readonly (StreamLocation | undefined)[]
       /**
        * The fencing token, which increases with each new active consumer. Undefined unless the queue has
        * `singleActive`.

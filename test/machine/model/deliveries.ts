@@ -2,10 +2,11 @@
  * The machine chooses which of several consumers with credit gets a message. The reference model validates the
  * deliveries of an entry against the rules that must hold, and then adopts them.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
 import { detach, noteServed } from './detached.ts'
-import { feedWaitEndMs } from './groups.ts'
+import { feedWaitEndMs, locationOf } from './groups.ts'
 import { countTurn, followerOf, groupOf, isRetry, isSuspect, laterOfKey, nextForTake, nextOf } from './round-robin.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
 
@@ -146,6 +147,7 @@ function take(
     }
     if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
       problems.push('the transferred flag is wrong')
+    if (!isDeepStrictEqual(effect.locations?.[i], locationOf(message))) problems.push('the offset is wrong')
     const attempt = message.attempts + 1
     if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs

@@ -1,6 +1,8 @@
 /** Detached deliveries in the reference model: takes, their repeats, and settlements by receipt. */
+
 import type { DetachedCommand, DetachedSettlement, ReceivedRow } from '../../../wire/model/detached.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { locationOf } from './groups.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf, recordedUser } from './quotas.ts'
 import { isSuspect } from './round-robin.ts'
@@ -62,7 +64,9 @@ function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, 
   const open = model.openOf(former)
   for (const { state } of open) state.deadlineMs = model.timeMs + ms
   const [deaths, transferred]: [(typeof open)[number]['deaths'][], true[]] = [[], []]
+  const locations: ReturnType<typeof locationOf>[] = []
   for (const [i, message] of open.entries()) {
+    if (locationOf(message) !== undefined) locations[i] = locationOf(message)
     if (message.deaths.length > 0) deaths[i] = message.deaths
     if (message.trail !== undefined) transferred[i] = true
   }
@@ -74,6 +78,7 @@ function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, 
     attempts: open.map(({ attempts }) => attempts + 1),
     ...(deaths.length > 0 && { deaths }),
     ...(transferred.length > 0 && { transferred }),
+    ...(locations.length > 0 && { locations }),
     ...(fence && { fence }),
   }
   const frames = { to: to!, consumer: model.generatedId() }

@@ -22,6 +22,7 @@ import {
   type LoggedMessage,
   type ModelConsumer,
   type ModelGroup,
+  type ModelMessage,
   type ModelQueue,
   type ModelSession,
   type ModelState,
@@ -35,6 +36,14 @@ type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { rea
 
 /** The next offset of a partition in the machine's cursor, after the entry. */
 export type CursorOf = (group: ModelGroup, partition: number) => number
+
+type ReadMessage = LoggedMessage & Pick<ModelMessage, 'readAt'>
+
+/** What a delivery says about the message's offset. */
+export function locationOf({ readAt, queue, position }: ModelMessage) {
+  if (readAt === undefined || readAt.stream !== queue.group?.stream.id) return undefined
+  return { stream: readAt.stream, partition: readAt.partition, offsetBase: readAt.offset - position }
+}
 
 const FEED_STALL_MS = 20_000
 
@@ -193,19 +202,21 @@ function takeKept(
   group: ModelGroup,
   messages: readonly LoggedMessage[],
   bytes: number,
+  [partition, first]: [number, number],
   removed = messages.map((each) => isRemoved(group, each)),
 ): void {
-  const parts: LoggedMessage[][] = [[]]
+  const parts: ReadMessage[][] = [[]]
   for (const [i, message] of messages.entries()) {
+    const readAt = model.machineVersion < 6 ? undefined : { stream: group.stream.id, partition, offset: first + i }
     if (removed[i]) parts.push([])
-    else parts.at(-1)!.push(message)
+    else parts.at(-1)!.push({ ...message, readAt })
   }
   for (const part of parts)
     if (part.length > 0) take(model, group, part, Math.ceil((bytes * part.length) / messages.length))
 }
 
 /** Enqueues messages of one batch, whose size together is taken to be `bytes`. */
-function take(model: ModelState, group: ModelGroup, messages: readonly LoggedMessage[], bytes: number): void {
+function take(model: ModelState, group: ModelGroup, messages: readonly ReadMessage[], bytes: number): void {
   const { queue } = group
   const length = lengthOf(model, queue)
   group.held = [length + messages.length, bytesOf(group, length) + bytes]
@@ -214,9 +225,14 @@ function take(model: ModelState, group: ModelGroup, messages: readonly LoggedMes
   for (const message of messages) {
     const { destination, attributes } = envelopeOf(message)
     const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
-    const { index, position } = message
+    const { index, position, readAt } = message
     const charge = chargeOf(model, queue.creator, Math.ceil(bytes / messages.length))
-    join(model, { index, position, ...attributes, sent, charge, bytes: 0, deaths: [], isDead: false }, queue, undefined)
+    join(
+      model,
+      { index, position, readAt, ...attributes, sent, charge, bytes: 0, deaths: [], isDead: false },
+      queue,
+      undefined,
+    )
     model.totals.joined++
   }
 }
@@ -250,7 +266,14 @@ export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFra
   group.queue.results &&= group.queue.results.filter(({ state, session, sequence }) => {
     return state === 'completed' || session !== fed.session || !sequences.includes(sequence)
   })
-  takeKept(model, group, messages, sumOf(messages.map(({ bytes }) => bytes)), removed.slice(-messages.length))
+  takeKept(
+    model,
+    group,
+    messages,
+    sumOf(messages.map(({ bytes }) => bytes)),
+    [partition, next - messages.length],
+    removed.slice(-messages.length),
+  )
 }
 
 function moveTo(group: ModelGroup, partition: number, offset: number): void {
@@ -289,7 +312,10 @@ function refill(model: ModelState, group: ModelGroup, most = Infinity): void {
       const count = isMatch(group, messages[offset]!) ? Math.min(end - offset, room()) : 0
       const bytes = sumOf(messages.slice(start, end).map((each) => each.bytes))
       if (count > 0)
-        takeKept(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)))
+        takeKept(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)), [
+          number,
+          offset,
+        ])
       most -= count
       offset = count > 0 ? offset + count : end
       if (offset < end) break

@@ -422,12 +422,23 @@ export class Model extends ModelState {
       if (rejection.code === 'QueueFull')
         this.enqueueWhereNotFull(session, topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
     } else if (former !== undefined) {
-      this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence, ...place } })
+      this.keep(session, to, {
+        sequence,
+        result: {
+          session: former.session,
+          sequence: former.sequence,
+          ...place,
+          ...(!this.isTransacting && former.appended),
+        },
+      })
     } else {
       if (place) this.keep(session, to, { sequence, result: place })
       this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
       const stream = this.streamNamed(attributes.stream)
       if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes, i)
+      const firstPartition = stream && this.machineVersion >= 6 ? partitionOf(stream, attributes, session.id) : -1
+      const partition = stream?.partitions[firstPartition]
+      const appended = partition && { firstPartition, firstOffset: partition.messages.length }
       this.storeInStreams(session.id, topic, this.frame * 2 ** 20 + i, attributes, length)
       const { dedupId, dedupMs = 0 } = attributes
       if (dedupId === undefined || isOwn || !this.retainsId(topic, attributes)) return
@@ -435,7 +446,16 @@ export class Model extends ModelState {
       // An id without a deduplication window counts against no quota.
       const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
       const queue = destinedQueue(topic) === undefined ? undefined : this.queuesOf(topic)[0]
-      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue, stream })
+      this.published.push({
+        id,
+        session: session.id,
+        sequence,
+        untilMs: this.timeMs + dedupMs,
+        user,
+        queue,
+        stream,
+        appended,
+      })
     }
   }
 
@@ -696,7 +716,7 @@ export class Model extends ModelState {
     queue: ModelQueue,
     topic: string,
     position: number,
-    { key, priority }: MessageAttributes,
+    { key, priority, maxAttempts }: MessageAttributes,
     bytes: number,
     length: number,
     isRefused = false,
@@ -707,7 +727,7 @@ export class Model extends ModelState {
         : !isRefused && this.settingOf(queue, 'maxBytes') !== undefined
     const route = this.settingOf(queue, 'deadLetter')
     const sent = rememberedBy(this, route, topic, bytes)
-    const what = { key, priority, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
+    const what = { key, priority, maxAttempts, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
     return {
       index: this.index,
       position,

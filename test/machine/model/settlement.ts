@@ -18,6 +18,7 @@ import {
   type ModelQueue,
   type ModelRedrive,
   type ModelState,
+  matches,
   type OpenMessage,
   type PendingState,
   type ScheduledState,
@@ -112,7 +113,13 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
   message.failures++
   if (model.machineVersion >= 5) message.lastError = error
   model.totals.failed++
-  const maxAttempts = model.settingOf(message.queue, 'maxAttempts')
+  const ofQueue = model.settingOf(message.queue, 'maxAttempts')
+  const isOverridden = model.overrides.some(
+    ({ pattern, settings }) =>
+      settings.maxAttempts !== undefined && matches(pattern.split('.'), message.queue.name.split('.')),
+  )
+  const maxAttempts =
+    message.maxAttempts && !message.isDead ? Math.min(message.maxAttempts, isOverridden ? ofQueue! : Infinity) : ofQueue
   const retry = model.settingOf(message.queue, 'retry')
   const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
   // In the default dead-letter queue only a rejection deletes a message, and failures do not.
@@ -261,13 +268,30 @@ type Portable = Pick<
   | 'trail'
   | 'source'
   | 'movedFrom'
+  | 'maxAttempts'
+  | 'readAt'
   | 'charge'
 >
 
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source, movedFrom, charge }: Portable,
+  {
+    index,
+    position,
+    key,
+    priority,
+    sent,
+    bytes,
+    deaths,
+    isDead,
+    trail,
+    source,
+    movedFrom,
+    charge,
+    maxAttempts,
+    readAt,
+  }: Portable,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
@@ -280,6 +304,8 @@ export function join(
     attempts: 0,
     failures: 0,
     crashCount: 0,
+    maxAttempts,
+    readAt,
     trail,
     movedFrom,
     source,

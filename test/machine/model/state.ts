@@ -77,6 +77,10 @@ export interface ModelMessage {
   readonly trail?: ModelTrail | undefined
   /** The queue in which it began, if it left that queue by a move. */
   readonly movedFrom?: string | undefined
+  /** The publisher's limit of failures. */
+  readonly maxAttempts?: number | undefined
+  /** Where a group has read the message. */
+  readonly readAt?: { stream: number; partition: number; offset: number } | undefined
   readonly charge?: ModelCharge | undefined
   state:
     | { readonly is: 'ready' }
@@ -507,6 +511,7 @@ export class ModelState {
     readonly user: string
     /** The queue that it was sent to by name. */
     readonly queue: ModelQueue | undefined
+    readonly appended?: { firstPartition: number; firstOffset: number } | undefined
     /** The stream that it was appended to. */
     readonly stream: ModelStream | undefined
   }[] = []

@@ -162,12 +162,22 @@ function publishFrame(draw: Draw): TestFrame {
   }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
   const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')
-  // The drawn sizes decide which messages name a partition.
+  // The drawn sizes decide which messages name a partition, and which have their own limit of attempts.
   const withPartition = (each: MessageAttributes, i: number): MessageAttributes => {
     const partition = attributeValues.partition[(session.lastSequence + i) % attributeValues.partition.length]
     return model.machineVersion >= 6 && stream !== undefined && sizes[i]! > 100 ? { ...each, partition } : each
   }
-  const published = { ...stamp(draw), topics, sizes, protocol, attributes: attributes.map(withPartition) }
+  const withMaxAttempts = (each: MessageAttributes, i: number): MessageAttributes => {
+    const maxAttempts = attributeValues.maxAttempts[(session.lastSequence + i) % attributeValues.maxAttempts.length]
+    return model.machineVersion >= 6 && hasAttributes && sizes[i] === 40 ? { ...each, maxAttempts } : each
+  }
+  const published = {
+    ...stamp(draw),
+    topics,
+    sizes,
+    protocol,
+    attributes: attributes.map(withPartition).map(withMaxAttempts),
+  }
   if (random.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.
   const isTransaction = isNew && published.sequence > session.lastSequence && random.chance(0.2)

@@ -106,6 +106,7 @@ export const attributeValues: Values<MessageAttributes> = {
   stream: STREAMS,
   keyWrite: [0, 1, 3, 4, 8],
   partition: [0, 1, 2, 7],
+  maxAttempts: [1, 1, 2, 5, 0],
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
@@ -118,6 +119,7 @@ export function drawAttributes(random: Chooser, clockMs: number): MessageAttribu
       stream: 0.05,
       keyWrite: 0.05,
       partition: 0,
+      maxAttempts: 0,
     })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }

@@ -86,8 +86,6 @@ export const amqpOverflows = {
   'reject-publish-dlx': 'reject-dead-letter',
 } as const
 
-/** The upper limit of `maxAttempts`. */
-export const ATTEMPTS_MAX = 10_000
 /** RabbitMQ 4 gives quorum queues this delivery limit. */
 export const USUAL_DELIVERY_LIMIT = 20
 

@@ -6,7 +6,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
 import {
-  ATTEMPTS_MAX,
   amqpOverflows,
   intervalOf,
   type QueueType,
@@ -186,7 +185,7 @@ function settingsOf(host: Namespace, declared: AmqpDeclaration): QueueSettings {
 function maxAttemptsOf(declared: AmqpDeclaration): number | undefined {
   const isLimited = isQuorum(declared) && declared['x-dead-letter-exchange'] !== undefined
   const limit = declared['x-delivery-limit'] ?? (isLimited ? USUAL_DELIVERY_LIMIT : -1)
-  return Number(limit) < 0 ? undefined : Math.min(Number(limit) + 1, ATTEMPTS_MAX)
+  return Number(limit) < 0 ? undefined : Math.min(Number(limit) + 1, limits.attemptsMax)
 }
 
 function isQuorum(declared: AmqpDeclaration): boolean {

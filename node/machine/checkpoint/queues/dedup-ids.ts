@@ -2,9 +2,10 @@
  * The dedup ids in a checkpoint, in the order of their expiry.
  *
  *     head   time of the timer | time that a sweep has reached, or infinity | ids of that time that remain to be swept
- *     row    name | session | sequence | until | owner | name of the user, if the owner is OTHER_USER
+ *     row    name | session | sequence | until | owner + HAS_OFFSET | partition and offset, with HAS_OFFSET |
+ *            name of the user, if the owner is OTHER_USER
  *
- * The sweep and the owner are stored since machine version 5.
+ * The sweep and the owner are stored since machine version 5, and the offsets of appends since version 6.
  */
 
 import { RELEASED } from '../../state/dedup/accounts.ts'
@@ -22,6 +23,7 @@ import type { Sections } from '../table.ts'
 const SAME_USER = 0
 const OTHER_USER = 1
 const IS_RELEASED = 2
+const HAS_OFFSET = 4
 
 export const dedupSections = {
   dedup: {
@@ -61,7 +63,7 @@ class DedupRows implements Rows {
   }
 
   write(out: ChunkWriter): void {
-    const { name, session, sequence, untilMs, user, isReleased } = this.#ids.next()
+    const { name, session, sequence, appended, untilMs, user, isReleased } = this.#ids.next()
     out.encodedText(name)
     out.number(session)
     out.number(sequence)
@@ -69,7 +71,11 @@ class DedupRows implements Rows {
     out.count(TABLE_WORK)
     if (!this.#hasOwners) return
     const owner = isReleased ? IS_RELEASED : user === this.#user ? SAME_USER : OTHER_USER
-    out.number(owner)
+    out.number(owner + (appended === undefined ? 0 : HAS_OFFSET))
+    if (appended !== undefined) {
+      out.number(appended.partition)
+      out.number(appended.offset)
+    }
     if (owner !== OTHER_USER) return
     out.text(user)
     this.#user = user
@@ -87,9 +93,13 @@ function restoreDedupIds(state: State, rows: number, from: ChunkReader): void {
   let user = ''
   for (let row = 0; row < rows; row++) {
     const name = new DedupKey(from.text())
-    const first = { session: from.integer(), sequence: from.integer() }
+    const [session, sequence] = [from.integer(), from.integer()]
     const untilMs = from.number()
-    const owner = hasOwners(state) ? from.integer() : SAME_USER
+    const flags = hasOwners(state) ? from.integer() : SAME_USER
+    const hasOffset = state.rules.keepsOffsets && flags >= HAS_OFFSET
+    const owner = hasOffset ? flags - HAS_OFFSET : flags
+    const appended = hasOffset ? { partition: from.integer(), offset: from.integer() } : undefined
+    const first = { session, sequence, appended }
     if (owner > IS_RELEASED) throw new CheckpointFormatError('a dedup id has an owner of no known kind')
     if (owner === OTHER_USER) user = from.text()
     dedup.add(name, first, untilMs, timeMs, owner === IS_RELEASED ? RELEASED : dedup.accounts.open(user, name.queue))

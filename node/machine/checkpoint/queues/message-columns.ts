@@ -11,10 +11,11 @@
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
- *     movedFrom | payer and bytes of the charge
+ *     movedFrom | maxAttempts | stream, partition and signed offsetBase | payer and bytes of the charge
  *
- * Each of the eleven parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
- * 2048, 4096 and 8192, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1
+ * Each of the parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
+ * 2048, 4096, 16384, 32768 and 8192, in this order.
+ * Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1
  * if a key follows, and then that key. A dead-letter record is:
  *
  *     queue | reason + flags | attempts | wallMs | error index | error position | count, firstWallMs |
@@ -61,6 +62,8 @@ export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderInd
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 const MOVED_FROM = 4096
 const CHARGE = 8192
+const MAX_ATTEMPTS = 16_384
+const LOCATION = 32_768
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 const CHILD = 2048
@@ -136,6 +139,7 @@ export class MessageColumnWriter {
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
     const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom, charge } = metadata
+    const { maxAttempts, location } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
@@ -147,6 +151,8 @@ export class MessageColumnWriter {
     const flags =
       flag(isDead, 1) +
       flag(hasOrder, 2) +
+      flag(maxAttempts > 0, MAX_ATTEMPTS) +
+      flag(location !== undefined, LOCATION) +
       flag(sent !== undefined, SENT) +
       flag(given !== undefined, GIVEN) +
       flag(lastError !== undefined, LAST_ERROR) +
@@ -182,6 +188,12 @@ export class MessageColumnWriter {
       out.number(Number(source.keepsKey))
     }
     if (movedFrom !== undefined) out.text(movedFrom)
+    if (maxAttempts > 0) out.number(maxAttempts)
+    if (location !== undefined) {
+      out.number(location.stream)
+      out.number(location.partition)
+      out.signed(location.offsetBase)
+    }
     if (charge !== undefined) {
       out.text(charge.payer)
       out.number(charge.bytes)
@@ -293,7 +305,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * CHARGE ||
+      flags >= 2 * LOCATION ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -326,6 +338,10 @@ export class MessageColumnReader {
       movedBackAt: hasFlag(flags, MOVED_BACK) ? from.integer() : 0,
       source: hasFlag(flags, SOURCE) ? { id: from.text(), keepsKey: from.flag() } : undefined,
       movedFrom: hasFlag(flags, MOVED_FROM) ? from.text() : undefined,
+      maxAttempts: hasFlag(flags, MAX_ATTEMPTS) ? from.integer() : 0,
+      location: hasFlag(flags, LOCATION)
+        ? { stream: from.integer(), partition: from.integer(), offsetBase: from.signed() }
+        : undefined,
       charge: undefined,
     })
     return hasFlag(flags, CHARGE) ? withCharge(metadata, this.#usage.charge(from.text(), from.integer()))! : metadata

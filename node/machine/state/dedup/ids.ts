@@ -21,6 +21,8 @@ import { type DedupKey, destinationOf, hasId, nameText } from './key.ts'
 export interface FirstMessage {
   readonly session: number
   readonly sequence: number
+  /** Where the stream has stored the message, if it was an append. */
+  readonly appended?: { readonly partition: number; readonly offset: number } | undefined
 }
 
 /**
@@ -106,6 +108,8 @@ class IdPage {
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
   /** For each row, the account that counts its dedup id toward a user and a queue. Ids with neither leave holes. */
   readonly accounts: (DedupAccount | undefined)[] = []
+  /** For each row, the partition and offset of its append, or -1. Allocated for the page's first append. */
+  offsets: Float64Array | undefined
   /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
   /** How many rows of the page have been filled with dedup ids, including those that were removed since. */
@@ -135,7 +139,8 @@ class IdPage {
   }
 
   /** Stores a dedup id in the page's next free row, and returns that row's index in the page. */
-  add({ bytes, length, characters, hash }: RowName, { session, sequence }: FirstMessage, untilMs: number): number {
+  add({ bytes, length, characters, hash }: RowName, first: FirstMessage, untilMs: number): number {
+    const { session, sequence, appended } = first
     const at = this.rows++
     const start = this.nameStart(at)
     if (start + length > this.names.length) {
@@ -150,6 +155,11 @@ class IdPage {
     this.links[ROW_LINKS * at] = hash
     this.links[ROW_LINKS * at + NAME_END] = start + length
     this.links[ROW_LINKS * at + CHARACTERS] = characters
+    if (appended !== undefined) {
+      this.offsets ??= new Float64Array(2 * PAGE_ROWS).fill(-1)
+      this.offsets[2 * at] = appended.partition
+      this.offsets[2 * at + 1] = appended.offset
+    }
     this.left++
     return at
   }
@@ -499,11 +509,11 @@ export class CapturedIds {
     if (--group.size === 0) this.#group++
     this.left--
     const name = page.names.subarray(page.nameStart(at), page.nameEnd(at))
-    const { session, sequence } = firstMessage(page, at)
+    const { session, sequence, appended } = firstMessage(page, at)
     const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
     const { user = '', releasedAt = Number.POSITIVE_INFINITY } = page.accounts[at] ?? {}
     const isReleased = releasedAt <= this.#releases
-    return { name, session, sequence, untilMs, user: isReleased ? '' : user, isReleased }
+    return { name, session, sequence, appended, untilMs, user: isReleased ? '' : user, isReleased }
   }
 }
 
@@ -541,6 +551,8 @@ function isValid(page: IdPage, at: number, nowMs: number): boolean {
   return validUntilMs(page, at) > nowMs
 }
 
-function firstMessage({ numbers }: IdPage, at: number): FirstMessage {
-  return { session: numbers[ROW_NUMBERS * at]!, sequence: numbers[ROW_NUMBERS * at + SEQUENCE]! }
+function firstMessage({ numbers, offsets }: IdPage, at: number): FirstMessage {
+  const appended =
+    offsets && offsets[2 * at]! >= 0 ? { partition: offsets[2 * at]!, offset: offsets[2 * at + 1]! } : undefined
+  return { session: numbers[ROW_NUMBERS * at]!, sequence: numbers[ROW_NUMBERS * at + SEQUENCE]!, appended }
 }

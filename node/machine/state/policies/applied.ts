@@ -12,7 +12,6 @@
  */
 import { limits } from '../../../../wire/limits.ts'
 import {
-  ATTEMPTS_MAX,
   amqpOverflows,
   intervalOf,
   type PolicyDefinition,
@@ -155,7 +154,7 @@ function combineWithQueue(
     const isUsual = !hasOwnLimit && declared.maxAttempts === USUAL_DELIVERY_LIMIT + 1
     const attempts = limitIn(definition['delivery-limit']) + 1
     if (attempts < limitIn(isUsual ? undefined : declared.maxAttempts)) {
-      set('maxAttempts', Math.min(attempts, ATTEMPTS_MAX), 'delivery-limit')
+      set('maxAttempts', Math.min(attempts, limits.attemptsMax), 'delivery-limit')
     } else if (definition['delivery-limit'] !== undefined) {
       if (isUsual) set('maxAttempts', undefined, 'delivery-limit')
     } else if (!hasOwnLimit && declared.maxAttempts === undefined && keys.deadLetter === 'dead-letter-exchange') {
