@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
+import { jobsWorkload } from './jobs/workload.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
 import { offloadRows } from './offload/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
@@ -38,7 +39,7 @@ const defaultDirectory = fileURLToPath(new URL('../data/bench', import.meta.url)
 
 type RowRun = (bench: Bench) => Promise<Row | Row[]>
 
-const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload }
+const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload, jobs: jobsWorkload }
 
 function rowsOf(
   workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'offload' | 'cells'>,

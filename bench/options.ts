@@ -30,6 +30,7 @@ const aliases = {
   compaction: 'W24',
   cells: 'W25',
   offload: 'W26',
+  jobs: 'W27',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -54,6 +55,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'compaction',
   'cells',
   'offload',
+  'jobs',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -74,8 +76,13 @@ export const sharedNames = [
 ] as const satisfies readonly WorkloadName[]
 export type SharedName = (typeof sharedNames)[number]
 
-/** The workloads that use another broker's protocol, each with its peers. Other builds are peers of all of them. */
-const protocolPeers = { kafka: ['kafka'], sqs: ['elasticmq'], redis: ['redis', 'redis-everysec'] } as const
+/** The workloads that are measured in rounds, each with its peers. Other builds are peers of all of them. */
+const protocolPeers = {
+  kafka: ['kafka'],
+  sqs: ['elasticmq'],
+  redis: ['redis', 'redis-everysec'],
+  jobs: ['redis', 'redis-everysec'],
+} as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
 
@@ -223,13 +230,13 @@ Other brokers (${sharedNames.join(', ')}):
   --redis           uses meshmq through ioredis, like Redis
   --ack-every=100   with amqplib: messages per acknowledgement
 
-Other protocols (${protocolNames.join(', ')}):
+Workloads in rounds (${protocolNames.join(', ')}):
   --peers=kafka,elasticmq,redis,build:DIR   servers that take turns with meshmq
   --programs=DIR,…  kafka: Kafka's jars; elasticmq: ElasticMQ's jars
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs: of a round; cold-publish, partitions, cells, offload; compaction: keys
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)

@@ -37,12 +37,13 @@ export async function startServers(
 
 async function startMeshmq(protocol: ProtocolName, options: BenchOptions): Promise<Server> {
   const startedMs = performance.now()
-  const broker = await MeshmqBroker.start({ ...options, protocol })
+  const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol })
   const startMs = performance.now() - startedMs
   const { cluster, client, pids } = broker
   const first = cluster.urls.indexOf(await cluster.clientUrl())
+  const addresses = protocol === 'jobs' ? cluster.urls.map((url) => new URL(url).host) : cluster.protocolServers
   return {
-    addresses: [...cluster.protocolServers.slice(first), ...cluster.protocolServers.slice(0, first)],
+    addresses: [...addresses.slice(first), ...addresses.slice(0, first)],
     pids,
     startMs,
     logEntries: async () => (await cluster.status(first))?.commitIndex ?? Number.NaN,

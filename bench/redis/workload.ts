@@ -67,7 +67,7 @@ export function redisWorkload({ sizes }: BenchOptions): ProtocolWorkload {
   return { protocol: 'redis', startPeer, loads: [...writes, ...emptyPolls.map((command) => loadOf(command, 1))] }
 }
 
-async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
+export async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
   const start = findPeer(name as PeerName, options)
   if (start === undefined) throw new Error('redis-server is not installed: name its directory with --programs')
   const startedMs = performance.now()

@@ -77,6 +77,14 @@ it('redis and sqs compare the chosen loads with another build, and count log ent
   expect(rows.filter(({ name }) => name.includes('SET'))).toEqual([])
 })
 
+it('jobs measures plain jobs, jobs with results and trees', async () => {
+  const { rows } = await bench('jobs', '--size=128', '--messages=200')
+  for (const load of ['plain', 'with results', 'trees of 100']) {
+    const row = rows.find(({ name }) => name === `jobs ${load}, 128 B: meshmq`)
+    expect(row!.runs[0]!['log entries'], load).toBeGreaterThan(0)
+  }
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
