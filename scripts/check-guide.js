@@ -16,7 +16,11 @@ const PORT = 7241
 /** The first port of `meshmq dev`, as the examples have it. */
 const GUIDE_PORT = 7101
 
-const pages = [...readdirSync(path.join(root, 'docs/guide')).map((page) => `docs/guide/${page}`), ...referencePages()]
+const pages = [
+  ...readdirSync(path.join(root, 'docs/guide')).map((page) => `docs/guide/${page}`),
+  ...referencePages(),
+  'docs/BULLMQ.md',
+]
 const examples = pages.flatMap(readExamples)
 const project = makeProject()
 const cluster = new Terminal(`node_modules/.bin/meshmq dev --port ${PORT}`, { cwd: project })
