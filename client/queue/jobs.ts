@@ -203,7 +203,7 @@ export class JobQueries {
   ): Promise<Job[]> {
     const { requests, settles } = this.#session
     const { idPrefix } = settles
-    const query = { ...fields, name: this.queue, consistent: true }
+    const query = { name: this.queue, consistent: true, ...fields }
     const rows = (await requests.query(what, query, { signal, timeoutMsMax })) as readonly JobRow[]
     // After a reconnect the query may have gone to another cluster, where an unrelated job may have the same session
     // and sequence number.
@@ -224,7 +224,9 @@ function jobOf({ session, sequence, state, attempt, wallMs, value, omitted, chil
   try {
     const decoded = decodeBody(decodeMessage(value).body)
     if (state === 'running') return { ...job, progress: decoded }
-    return state === 'completed' ? { ...job, result: decoded } : { ...job, ...errorIn(decoded as HandlerError) }
+    return state === 'completed'
+      ? Object.assign(job, { result: decoded })
+      : { ...job, ...errorIn(decoded as HandlerError) }
   } catch {
     return { ...job, omitted: 'unreadable' }
   }

@@ -41,7 +41,7 @@ import type { Router } from '../replica/router.ts'
 import { readBroadcastCalls, readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
-import { LONG_POLLS_OPEN_MAX, QueryScheduler } from './query-scheduler.ts'
+import { LONG_POLLS_OPEN_MAX, LONG_POLLS_PER_TURN_MAX, QueryScheduler } from './query-scheduler.ts'
 import { SessionAudit } from './session-audit.ts'
 import { type Traffic, UnconfirmedFrames } from './traffic.ts'
 
@@ -123,7 +123,7 @@ export class ClientSession {
     this.#options = options
     this.#lastSequence = lastSequence
     this.queryScheduler = new QueryScheduler(options.clock)
-    this.longPollScheduler = new QueryScheduler(options.clock, LONG_POLLS_OPEN_MAX)
+    this.longPollScheduler = new QueryScheduler(options.clock, LONG_POLLS_OPEN_MAX, LONG_POLLS_PER_TURN_MAX)
     this.#pump = new DeliveryPump(socket, options)
     this.#unconfirmed = new UnconfirmedFrames(options.traffic, () => options.clock.now())
   }

@@ -14,6 +14,8 @@ export const QUERIES_OPEN_MAX = 1_024
 export const LONG_POLLS_OPEN_MAX = 16_384
 /** The maximum number of queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16
+/** The same for long polls. Their answers are already read, and each turn costs a write to the socket. */
+export const LONG_POLLS_PER_TURN_MAX = 256
 /** Once a session's answers in one event-loop turn total this many bytes, its other queries wait for the next turn. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget
 
@@ -23,11 +25,13 @@ export type Answering = () => number
 export class QueryScheduler {
   readonly #clock: Clock
   readonly #openMax: number
+  readonly #perTurnMax: number
   readonly #ready: Answering[] = []
   #open = 0
   #scheduled = false
 
-  constructor(clock: Clock, openMax = QUERIES_OPEN_MAX) {
+  constructor(clock: Clock, openMax = QUERIES_OPEN_MAX, perTurnMax = QUERIES_PER_TURN_MAX) {
+    this.#perTurnMax = perTurnMax
     this.#openMax = openMax
     this.#clock = clock
   }
@@ -55,7 +59,7 @@ export class QueryScheduler {
     this.#scheduled = false
     let bytes = 0
     let count = 0
-    while (count < QUERIES_PER_TURN_MAX && bytes < ANSWER_BYTES_PER_TURN) {
+    while (count < this.#perTurnMax && bytes < ANSWER_BYTES_PER_TURN) {
       const answer = this.#ready[count]
       if (answer === undefined) break
       count++
