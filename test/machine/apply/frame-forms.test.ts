@@ -91,7 +91,7 @@ it('rejects a batch of its own kind in version 5, and applies the same frame aft
 })
 
 it.each([
-  { kind: 'publish frame', more: {}, number: 11, outcomes: 2 },
+  { kind: 'publish frame', more: {}, number: 14, outcomes: 2 },
   { kind: 'transaction', more: { acks: [] }, number: 17, outcomes: 1 },
   { kind: 'batch', more: { batch }, number: 31, outcomes: 1 },
 ])('rejects a $kind with an unknown attribute, and the session continues', ({ more, number, outcomes }) => {
