@@ -34,7 +34,7 @@ import { Stream } from './stream/stream.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
 import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
-import type { Handler, JobHandler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+import type { FlowHandler, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 
 /** Options of `client.drain`. */
 export interface DrainOptions {
@@ -252,7 +252,7 @@ export class Client implements AsyncDisposable {
    */
   subscribe<T = Body>(
     pattern: string | Topic<T, Body>,
-    handler: JobHandler<T>,
+    handler: FlowHandler<T>,
     options?: SubscribeOptions,
   ): Promise<Subscription>
   /**
@@ -262,7 +262,7 @@ export class Client implements AsyncDisposable {
   subscribe<T = Body>(pattern: string | Topic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
   subscribe(
     pattern: string | Topic,
-    second?: JobHandler | SubscribeOptions,
+    second?: FlowHandler | SubscribeOptions,
     options?: SubscribeOptions,
   ): Promise<Subscription> | MessageIterator<Body> {
     if (typeof second === 'function') {

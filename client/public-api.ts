@@ -72,7 +72,7 @@ export type { Client, ClientCloseOptions, DrainOptions, DrainReport } from './cl
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
 export type { FlowStatus } from './message/flow-reads.ts'
-export type { Body, DeadLetter, JobMessage, Message } from './message/message.ts'
+export type { Body, DeadLetter, FlowMessage, JobMessage, Message } from './message/message.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
 export {
   type AckOptions,
@@ -109,7 +109,14 @@ export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/
 export type { RequestOptions } from './request/requester.ts'
 export type { CronRule, IntervalRule, Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
-export type { CloseOptions, Handler, JobHandler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+export type {
+  CloseOptions,
+  FlowHandler,
+  Handler,
+  JobHandler,
+  MessageIterator,
+  Subscription,
+} from './subscribe/subscription.ts'
 export type {
   Processing,
   SendOperation,

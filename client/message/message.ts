@@ -155,7 +155,7 @@ export interface Message<T = unknown> {
    * optional in this type, so that an application's tests can build messages without it.
    */
   progress?(value: unknown): Promise<void>
-  /** Returns the results of the job's children, as `JobMessage` describes. It is optional like `progress`. */
+  /** Returns the results of the job's children, as `FlowMessage` describes. It is optional like `progress`. */
   childResults?<R = Body>(): Promise<R[]>
 }
 
@@ -168,6 +168,10 @@ export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
    * `Validation` or `PayloadTooLarge` for a value that cannot be sent.
    */
   progress(value: P): Promise<void>
+}
+
+/** What the handler of a queue gets: a job, which may be a parent in a flow. */
+export interface FlowMessage<T = unknown, P = unknown> extends JobMessage<T, P> {
   /**
    * Returns the results of the job's children in a flow, in the order of `children`. The array is empty for a message
    * without children. With `onChildFailure: 'continue'`, a failed child's result is undefined.
@@ -251,7 +255,7 @@ class RemovedError extends MeshError {
 const nothing = new Uint8Array(0)
 
 /** A message of a queue, held by a consumer until it is settled or lost. */
-export class Delivery extends LazyContent implements JobMessage {
+export class Delivery extends LazyContent implements FlowMessage {
   readonly number: number
   readonly holder: DeliveryHolder
   /** The fields of the delivery and the encoded message, as they arrived in the node's frame. */
@@ -548,7 +552,7 @@ export interface RequestReplyFields {
 }
 
 /** A request, a reply or a broadcast. It was never in a queue, so there is nothing to settle. */
-export class RequestReplyMessage extends LazyContent implements JobMessage {
+export class RequestReplyMessage extends LazyContent implements FlowMessage {
   readonly id: string
   readonly topic: string
   readonly exchange = undefined

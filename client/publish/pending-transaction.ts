@@ -29,7 +29,7 @@ export interface TransactionContent {
   readonly messages: number
   /** The ordering keys of the published messages. */
   readonly keys: readonly string[]
-  readonly hasMaxAttempts: boolean
+  readonly hasMaxAttempts?: boolean
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
   /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root is one. */

@@ -30,7 +30,7 @@ import { closedError, type Session } from '../session.ts'
 import { HandlerSubscription } from '../subscribe/handler-subscription.ts'
 import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
 import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
-import type { Handler, JobHandler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
+import type { FlowHandler, Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
 import { type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
@@ -189,14 +189,14 @@ export class Queue<
    * Resolves when the consumer is set up, and rejects with `NotFound` if there is no such queue. Everything else is as
    * in `client.subscribe`.
    */
-  consume(handler: JobHandler<T, OutputGiven, ProgressGiven>, options?: ConsumeOptions): Promise<Subscription>
+  consume(handler: FlowHandler<T, OutputGiven, ProgressGiven>, options?: ConsumeOptions): Promise<Subscription>
   /**
    * Returns the messages of this queue for a `for await` loop, which must settle each message. The loop throws
    * `NotFound` if there is no such queue.
    */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
-    first?: JobHandler<T, OutputGiven, ProgressGiven> | ConsumeOptions,
+    first?: FlowHandler<T, OutputGiven, ProgressGiven> | ConsumeOptions,
     options: ConsumeOptions = {},
   ): Promise<Subscription> | MessageIterator<T> {
     if (typeof first === 'function') {

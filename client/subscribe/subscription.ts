@@ -11,7 +11,7 @@ import { closedFor, Tasks } from '../base/handler-context.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
 import { type ConsumerContext, ConsumerSetup } from '../consume/consumer-setup.ts'
-import type { Delivery, JobMessage, Message } from '../message/message.ts'
+import type { Delivery, FlowMessage, JobMessage, Message } from '../message/message.ts'
 import { requeued } from '../message/settlement.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { Subscriber } from './pattern-buffers.ts'
@@ -31,6 +31,9 @@ export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
 
 /** A `Handler` for the messages of a queue, which may report their progress. */
 export type JobHandler<T = unknown, R = unknown, P = unknown> = (message: JobMessage<T, P>) => R | PromiseLike<R>
+
+/** A `JobHandler` that may also read the results of its job's children. */
+export type FlowHandler<T = unknown, R = unknown, P = unknown> = (message: FlowMessage<T, P>) => R | PromiseLike<R>
 
 /** Options of `subscription.close`. */
 export interface CloseOptions {

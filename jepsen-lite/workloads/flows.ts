@@ -3,7 +3,7 @@
  * reject their job. check/flows/check.ts checks the history.
  */
 
-import type { FlowJob, JobMessage, MeshError } from '../../client/index.ts'
+import type { FlowJob, FlowMessage, MeshError } from '../../client/index.ts'
 import { checkFlows, type Tree } from '../check/flows/check.ts'
 import type { Json } from '../history.ts'
 import type { Random } from '../random.ts'
@@ -90,7 +90,7 @@ function flowOf({ job, rejects, continues, children }: Tree, depth: number): Flo
   }
 }
 
-async function run(message: JobMessage<JobBody>, record: (f: string, value: Json) => Promise<void>): Promise<string> {
+async function run(message: FlowMessage<JobBody>, record: (f: string, value: Json) => Promise<void>): Promise<string> {
   const { job, rejects } = message.body
   const results = await message.childResults<string | undefined>().then(
     (all) => all.map((each) => each ?? null),

@@ -35,6 +35,13 @@ it("replaces the queue's limit in every kind of call, also after a delay and a r
   expect(attempts).toEqual({ default: 6, fewer: 2, more: 10, atomic: 4 })
 })
 
+it('applies to the jobs of a flow', async () => {
+  const children = [{ queue, body: 'child', maxAttempts: 2 }]
+  await client.flow({ queue, body: 'parent', maxAttempts: 3, onChildFailure: 'continue', children })
+  await mesh.advance(60_000)
+  expect(attempts).toEqual({ child: 2, parent: 3 })
+})
+
 it('uses the default backoff, and keeps the failed message even if the queue deletes dead letters', async () => {
   await queue.declare({ deadLetter: false })
   await queue.send('a', { maxAttempts: 2 })
