@@ -93,6 +93,8 @@ export interface QueuedMessage extends OutgoingDelivery {
 
 /** One page of messages, in the answer to the query `list` or `locate`. */
 export interface MessagePage {
+  /** Confirms the query's `descending`, which nodes of older releases ignore. */
+  readonly isNewestFirst?: true
   readonly messages: readonly QueuedMessage[]
   /** The cursor to pass as `after` for the next page. Absent on the last page. Other pages may be short, or empty. */
   readonly next?: string

@@ -337,6 +337,20 @@ export class CapturedMessages {
     this.#taken = 0
   }
 
+  /**
+   * Yields the ranges at the front for which `isWanted` is true, from the last to the first. Call it instead of `next`.
+   * They may include messages that were appended since the snapshot.
+   */
+  *backwards(isWanted: (range: MessageRange) => boolean): Generator<MessageRange> {
+    const [endSlot, endRow] = seek(this.#blocks, this.#row, isWanted)
+    for (let slot = Math.min(endSlot, this.#blocks.length - 1); slot >= 0; slot--) {
+      const block = this.#blocks[slot]!
+      for (let row = (slot === endSlot ? endRow : block.tail) - 1; row >= (slot === 0 ? this.#row : 0); row--) {
+        yield rangeAt(block, row, slot === 0 && row === this.#row ? this.#taken : 0, Number.POSITIVE_INFINITY)
+      }
+    }
+  }
+
   /** Returns the snapshot's next range of messages, and advances past it. `left` must be above 0. */
   next(): MessageRange {
     const block = this.#blocks[this.#slot]!

@@ -43,6 +43,39 @@ export function* listCopies(
   return page.take()
 }
 
+/**
+ * Like `listCopies` for ready messages, but the last to arrive comes first, whatever its priority. The sort key is 0 and
+ * the negated parts of the order key.
+ */
+export function* listNewestCopies(
+  _state: State,
+  { backlog }: Queue,
+  after: ListCursor | undefined,
+  most: number,
+  filter: DeadLetterFilter,
+): Generator<undefined, ListedCopy[]> {
+  const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, 0], most)
+  const { lists, possiblePoison, keyed } = backlog.capture()
+  const isOlder = (range: MessageRange) => page.isAfterCursor(0, -enqueuedAt(range), -numberOf(range))
+  const offer = (range: MessageRange) => (isOlder(range) && fits(range, filter) ? page.offerReversed(range) : 0)
+  for (const { ready } of lists) {
+    let offered = 0
+    for (const range of ready?.backwards(isOlder) ?? []) {
+      if (offered >= most || !fits(range, filter)) break
+      offered += offer(range)
+      if (page.isSliceOver()) yield
+    }
+  }
+  for (const messages of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
+    for (const { range } of messages?.rows() ?? []) {
+      offer(range)
+      if (page.isSliceOver()) yield
+    }
+  }
+  if (keyed) yield* keyed.visitAll((index, orderIndex) => page.isNear(0, -(orderIndex || index)), offer, ROWS_PER_SLICE)
+  return page.take()
+}
+
 function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
   const { lists, possiblePoison, keyed } = backlog.capture()
   const rankOf = (range: MessageRange) => -levelOf(range.metadata)
@@ -189,6 +222,18 @@ class ListPage {
       this.#push({ cursor: [rank, major, first + i, this.offsetMs], describe: () => describe(partOf(range, i, 1)) })
     }
     return range.count - from
+  }
+
+  /** Like `offerRange`, for negated order keys. The first message of the range must come after the cursor. */
+  offerReversed(range: MessageRange): number {
+    const [major, first] = [-enqueuedAt(range), -numberOf(range)]
+    const count = this.isAfterCursor(0, major, first - range.count + 1)
+      ? range.count
+      : Math.ceil(first - this.#after[2])
+    for (let i = count - 1; i >= 0 && this.admits(0, major, first - i); i--) {
+      this.#push({ cursor: [0, major, first - i, 0], describe: () => readyCopy(partOf(range, i, 1)) })
+    }
+    return count
   }
 
   add(rank: number, major: number, minor: number, copy: QueuedCopy): void {

@@ -7,7 +7,7 @@ import { listedPolicies } from '../queries/definitions.ts'
 import { findBackfilledEntries, findCopies } from '../queries/find.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
-import { listCopies } from '../queries/list.ts'
+import { listCopies, listNewestCopies } from '../queries/list.ts'
 import { type DeadLetterFilter, peek } from '../queries/peek.ts'
 import { isEmptyAt, needsRenewal } from '../queries/polls.ts'
 import { QueueView } from '../queries/queue-view.ts'
@@ -35,6 +35,7 @@ export class QueuesView extends View {
   readonly peek = this.#byName((_, queue, most: number, filter?: DeadLetterFilter) => peek(queue, most, filter))
   readonly inFlight = this.#byName(holdingsOf)
   readonly list = this.#byName(listCopies)
+  readonly listNewest = this.#byName(listNewestCopies)
   readonly locate = this.#byName(locateCopies)
   readonly entriesOf = this.#byName(entriesOf)
   readonly withDedupId = this.#byName(messagesWithDedupId)
