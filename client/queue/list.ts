@@ -2,7 +2,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { type MessageState, messageStates, type QueuedMessage } from '../../wire/model/queued-message.ts'
-import { defined, integer, rejectUnknown } from '../base/options.ts'
+import { defined, flag, integer, rejectUnknown } from '../base/options.ts'
 import { type DeadLetterFilter, readFilter, Stored, type StoredMessage } from './peek.ts'
 
 const MESSAGES_BY_DEFAULT = 20
@@ -14,6 +14,11 @@ export interface ListOptions extends DeadLetterFilter {
    * delivery time. Default `ready`.
    */
   readonly state?: MessageState | undefined
+  /**
+   * Lists the last message to arrive first, whatever its priority. Only for `ready` messages, and not for a group.
+   * Default false.
+   */
+  readonly newestFirst?: boolean | undefined
   /**
    * The cursor to continue from: `next` of the previous page, which must have had the same `state` and filters.
    * Default: the first page.
@@ -118,7 +123,7 @@ function dateOf(ms: number | undefined): Date | undefined {
 
 /** Validates the options of `queue.list`. Throws MeshError Validation. */
 export function readListOptions(options: ListOptions | undefined) {
-  rejectUnknown('list', options, ['state', 'after', 'max', 'origin', 'reason', 'signal'])
+  rejectUnknown('list', options, ['state', 'after', 'max', 'origin', 'reason', 'newestFirst', 'signal'])
   const { state = 'ready', after, max } = options || {}
   if (!messageStates.includes(state))
     throw new MeshError('Validation', `state must be one of ${messageStates.join(', ')}`)
@@ -129,6 +134,7 @@ export function readListOptions(options: ListOptions | undefined) {
     state,
     max: integer('max', max, MESSAGES_BY_DEFAULT, limits.namedMessagesMax),
     ...defined({ after }),
+    ...(flag('newestFirst', options?.newestFirst, false) && { descending: true }),
     ...readFilter(options || {}),
   }
 }

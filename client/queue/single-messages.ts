@@ -70,7 +70,9 @@ export class SingleMessageCall {
   async list(options: ListOptions | undefined): Promise<{ messages: Listed[]; next: string | undefined }> {
     const fields = readListOptions(options)
     await this.#begin("'list' of messages", options)
-    const { messages, next } = await this.#query('list', fields)
+    const { messages, next, isNewestFirst } = await this.#query('list', fields)
+    if (fields.descending && !isNewestFirst)
+      throw new MeshError('Unsupported', "the node is of an older release, which has no 'newestFirst'")
     return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
   }
 

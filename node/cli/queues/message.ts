@@ -22,6 +22,7 @@ interface ListOptions extends MessageOptions {
   readonly state: MessageState
   readonly max: number
   readonly after?: string
+  readonly newestFirst?: boolean
 }
 
 interface SelectOptions extends MessageOptions {
@@ -46,6 +47,7 @@ export function addMessageCommands(program: Command): void {
     .alias('list')
     .addOption(new Option('--state <state>', 'which messages').choices(messageStates).default('ready'))
     .option('--max <n>', 'maximum number of messages', parseInteger(1, limits.namedMessagesMax), 20)
+    .option('--newest-first', 'begin with the ready message that arrived last')
     .option('--after <cursor>', 'continue after the page that printed this cursor')
     .option('--json', 'print a JSON object: messages, and next unless it is the last page')
     .addHelpText('after', example('meshmq message ls billing --state delayed'))
@@ -98,12 +100,12 @@ async function listMessages(name: string, options: ListOptions): Promise<void> {
 
 /** Fetches up to `max` messages. A node may send a short or empty page before the last one, so several are joined. */
 async function fetchPage(queue: Queue, options: ListOptions): Promise<{ messages: ListedMessage[]; next?: string }> {
-  const { state, max } = options
+  const { state, max, newestFirst } = options
   const messages: ListedMessage[] = []
   let { after } = options
   let bytes = 0
   do {
-    const page = await queue.list({ state, after, max: max - messages.length, ...filterOf(options) })
+    const page = await queue.list({ state, newestFirst, after, max: max - messages.length, ...filterOf(options) })
     messages.push(...page.messages)
     bytes += page.messages.reduce((sum, { raw }) => sum + raw.length, 0)
     after = page.next

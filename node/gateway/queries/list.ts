@@ -19,7 +19,7 @@ const NO_BODY = new Uint8Array(0)
  */
 export async function listMessages(
   source: MessageSource,
-  { name = '', state = 'ready', after, max = limits.namedMessagesMax }: Query,
+  { name = '', state = 'ready', after, descending, max = limits.namedMessagesMax }: Query,
   filter: DeadLetterFilter,
 ): Promise<MessagePage | undefined> {
   if (!messageStates.includes(state))
@@ -27,17 +27,27 @@ export async function listMessages(
   const most = Math.max(1, Math.min(max, limits.namedMessagesMax))
   const { machine, bodies, clock } = source
   const unread = state === 'ready' ? unreadOf(machine, name, filter) : undefined
+  if (descending && state !== 'ready')
+    throw new MeshError('Validation', 'only ready messages can be listed newest first')
+  if (descending && unread !== undefined)
+    throw new MeshError(
+      'Precondition',
+      `the messages of the group '${name}' cannot be listed newest first: read its stream`,
+    )
+  const [kind, order] = descending ? (['newest', { isNewestFirst: true }] as const) : [state]
   if (unread !== undefined && isUnreadCursor(after)) return await listUnread(source, unread, [], most, after)
-  const cursor = after === undefined ? undefined : (readCursor(after, state, 4) as unknown as ListCursor)
+  const cursor = after === undefined ? undefined : (readCursor(after, kind, 4) as unknown as ListCursor)
   // Ask for one message more than the page holds, to find out whether there is another page.
-  const listing = machine.queues.list(name, state, cursor, most + 1, filter)
+  const listing = descending
+    ? machine.queues.listNewest(name, cursor, most + 1, filter)
+    : machine.queues.list(name, state, cursor, most + 1, filter)
   if (listing === undefined) return undefined
   const listed = await runInSlices(clock, listing)
   const copies = listed.slice(0, most).map(({ copy }) => copy)
   const { messages, read } = await readCopies(bodies, copies, true)
-  if (read < listed.length) return { messages, next: cursorText(state, listed[read - 1]!.cursor) }
+  if (read < listed.length) return { ...order, messages, next: cursorText(kind, listed[read - 1]!.cursor) }
   const rest = unread && (await listUnread(source, unread, messages, most))
-  return { ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
+  return { ...order, ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
 /**
