@@ -11,6 +11,7 @@ export type { DeathReason } from '../wire/frames/deliver.ts'
 export type { QueueConsumer, QueueRates, UserInfo } from '../wire/frames/session.ts'
 export type { Headers } from '../wire/message/message.ts'
 export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
+export type { NodeResources } from '../wire/model/management/member.ts'
 export type {
   AccessKey,
   DeniedPatterns,

@@ -59,7 +59,7 @@ export interface QueuePageOptions extends PageOptions {
   readonly sort?: QueueOrder | undefined
 }
 
-/** Options of `admin.connections`. `search` matches the names of clients and of their nodes. */
+/** Options of `admin.connections`. `search` matches a client's name, user, node, protocol and address. */
 export interface ConnectionPageOptions extends PageOptions {
   /** The sort key. Default `client`, the name of the client. */
   readonly sort?: ConnectionOrder | undefined

@@ -141,6 +141,7 @@ class Scene {
       {
         requests,
         report: { status: () => ({}) },
+        members: {} as never,
         bucket: { status: () => expect.unreachable(), runTask: () => expect.unreachable() },
         segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },
         backups: { part: () => expect.unreachable(), definitions: () => expect.unreachable() },

@@ -10,6 +10,7 @@ import type { LimitName } from '../model/cluster-limits.ts'
 import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { BucketTask } from '../model/management/bucket.ts'
+import type { SocketDetails } from '../model/management/member.ts'
 import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
@@ -154,6 +155,8 @@ export interface Query {
     | 'queues'
     | 'queuePage'
     | 'connections'
+    | 'closeConnection'
+    | 'nodes'
     | 'history'
     | 'cluster'
     | 'overrides'
@@ -198,7 +201,7 @@ export interface Query {
   /**
    * What the query is about: a queue (as for `peek`), an exchange (`exchange`), a topic (`route`), a destination
    * (`isRouted`), or a stream (as for `readStream`). Optional for `queuePage` and `virtualHosts`, and for
-   * `consumerGroups`, where it is a stream.
+   * `consumerGroups`, where it is a stream. For `closeConnection` it is the number of a session.
    */
   readonly name?: string
   /**
@@ -214,7 +217,7 @@ export interface Query {
   readonly max?: number
   /**
    * For `queuePage` and `connections`: lists only the names that contain this string. `sort`, `descending` and `offset`
-   * are for the same two queries.
+   * are for the same two queries. With `descending`, `list` returns the ready messages newest first.
    */
   readonly search?: string
   readonly sort?: string
@@ -335,7 +338,7 @@ export interface QueueActivity {
 }
 
 /** A client that is connected to the cluster. */
-export interface ConnectionRow {
+export interface ConnectionRow extends SocketDetails {
   /** The number of the client's session. */
   readonly session: number
   /**

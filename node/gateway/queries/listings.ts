@@ -4,6 +4,7 @@
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
+import type { NodeResources } from '../../../wire/model/management/member.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueStatsWithoutBindings, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
@@ -17,6 +18,17 @@ const ROWS_BY_DEFAULT = 50
 
 export interface ListingsOptions extends RateHistoryOptions {
   readonly bodies: BodyReader
+}
+
+/** Reaches all members, for the facts that are not replicated. The class `MemberQueries` implements it. */
+export interface Members {
+  resources(): Promise<NodeResources[]>
+  /** Adds the protocol, address and age to each row whose node answers. */
+  describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
+  /** Finds the sessions whose protocol or address contains the text. */
+  search(text: string): Promise<ReadonlySet<number>>
+  /** Closes the session's connection. Rejects with MeshError NotFound, Timeout or Unsupported. */
+  close(session: number): Promise<void>
 }
 
 type QueueRow = QueueStatsWithoutBindings & QueueActivity
@@ -192,7 +204,7 @@ export class Listings {
     return rows
   }
 
-  async connections(query: Query): Promise<{ total: number; connections: ConnectionRow[] }> {
+  async connections(query: Query, members: Members): Promise<{ total: number; connections: ConnectionRow[] }> {
     const { clock, replica } = this.#options
     const sort = query.sort ?? 'client'
     const keyOf = keyFor(connectionKeys, sort)
@@ -202,14 +214,16 @@ export class Listings {
       const [first, second] = [nameOf(a), nameOf(b)]
       return first === second ? a.session < b.session : first < second
     })
+    const found = await members.search(query.search ?? '')
     await inSlices(clock, attachedSessions(replica.machine), (session) => {
-      if (fits(session.name) || fits(session.attachment!.node)) selection.offer({ row: session, key: keyOf(session) })
+      if (found.has(session.session) || fits(session.name) || fits(session.user) || fits(session.attachment!.node))
+        selection.offer({ row: session, key: keyOf(session) })
     })
     const connections = selection.take().map(({ row }) => {
       const { session, name: client, user, attachment, consumers, listeners, unsettled } = row
       return { session, client, user, node: attachment!.node, consumers, listeners, unsettled }
     })
-    return { total: selection.total, connections }
+    return { total: selection.total, connections: await members.describe(connections) }
   }
 }
 

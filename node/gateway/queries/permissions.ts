@@ -91,6 +91,8 @@ export class QueryPermissions {
         // The records of links are statistics.
         if (name === LINKS_STORE && session.may('observe')) return
         return session.require('read stream', name)
+      case 'closeConnection':
+        return session.require('manage')
       case 'policies':
         if (!session.may('policymaker')) session.require('observe')
         return

@@ -41,6 +41,7 @@ import type { BodyReader } from '../../replica/body-reader.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
+import { closeConnection } from '../close-connection.ts'
 import { RedisGateway } from '../redis/gateway.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
@@ -50,7 +51,7 @@ import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
 import { listMessages, unreadOf } from './list.ts'
-import type { Listings } from './listings.ts'
+import type { Listings, Members } from './listings.ts'
 import { locateMessages } from './locate.ts'
 import type { MessageSource } from './message-source.ts'
 import { noSuchStreamError, PartitionReader } from './partition-reader.ts'
@@ -115,6 +116,7 @@ export interface BackupProvider {
 export interface QueriesNode {
   readonly report: StatusReport
   readonly backups: BackupProvider
+  readonly members: Members
   readonly segments: { readonly reader: SegmentReader }
   readonly bucket: {
     status(): Promise<BucketStatus | null>
@@ -307,7 +309,7 @@ export class Queries implements QueryHandler {
       case 'queuePage':
         return checked((permissions) => this.#listings.queuePage(query, (queue) => permissions.seesQueue(queue)))
       case 'connections':
-        return () => this.#listings.connections(query)
+        return () => this.#listings.connections(query, this.#node.members)
       case 'find':
         if (publish !== undefined) return checked(() => findPublish(this.#bodies, publish, this.#clock))
         if (message === undefined) return undefined
@@ -431,6 +433,10 @@ export class Queries implements QueryHandler {
         if (machine.version < BUCKET_VERSION)
           throw new MeshError('Unsupported', `a bucket needs machine version ${BUCKET_VERSION}`)
         return this.#node.bucket.runTask(name, query.task!)
+      case 'nodes':
+        return this.#node.members.resources()
+      case 'closeConnection':
+        return closeConnection(session, name, this.#node.members, this.#audit)
       case 'limits':
         return machine.limits()
       case 'virtualHosts': {

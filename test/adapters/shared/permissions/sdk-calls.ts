@@ -119,6 +119,13 @@ export const sdkCalls: Calls = {
   'admin.queues': [[queue], async ({ sdk }, { object }) => listed(await sdk.admin.queues().catch(() => []), object)],
   'admin.streams': [[stream], async ({ sdk }, { object }) => listed(await sdk.admin.streams().catch(() => []), object)],
   'admin.connections': [[], ({ sdk }) => sdk.admin.connections()],
+  'admin.nodes': [[], ({ sdk }) => sdk.admin.nodes()],
+  // No client has this session, so a permitted call gets as far as NotFound.
+  'admin.closeConnection': [
+    [],
+    ({ sdk }) =>
+      sdk.admin.closeConnection(2 ** 50).catch((error) => error.code === 'NotFound' || Promise.reject(error)),
+  ],
   'admin.setQueues': [[queue], ({ sdk }, { object }) => sdk.admin.setQueues(object, { ttlMs: HOUR_MS })],
   'admin.users': [[], ({ sdk }) => sdk.admin.users()],
   'admin.setUser': [[], ({ sdk }, { object }) => sdk.admin.setUser(object, { rights: { observe: true } })],
