@@ -7,6 +7,7 @@ import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
+import type { NodeResources } from '../../wire/model/management/member.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
@@ -18,7 +19,7 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import type { StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { deeplyDefined, defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import { deeplyDefined, defined, flag, rejectUnknown, type Settings, wholeNumber } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
@@ -127,6 +128,21 @@ export class Admin {
       readConnectionPageOptions(options),
       options?.signal,
     )) as ConnectionPage
+  }
+
+  /**
+   * Closes the connection with this `session` of `connections`, on any node and of any protocol. The client may connect
+   * again: the SDK does so at once, and keeps its messages in flight. Rejects with `NotFound` if there is no such
+   * connection, and with `Precondition` for the caller's own. Requires the permission `manage`.
+   */
+  async closeConnection(session: number, options?: CallOptions): Promise<void> {
+    const name = String(wholeNumber('session', session, 0, Number.MAX_SAFE_INTEGER))
+    await optionalQuery(this.#session.requests, 'closeConnection', { name, consistent: true }, signalOf(options))
+  }
+
+  /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
+  async nodes(options?: CallOptions): Promise<NodeResources[]> {
+    return (await optionalQuery(this.#session.requests, 'nodes', {}, signalOf(options))) as NodeResources[]
   }
 
   /**

@@ -29,7 +29,7 @@ import type { CheckpointingBasics, CheckpointStore, EntryStore, References, Segm
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
-    Pick<InstallSourceOptions, 'answerBucket'>,
+    Pick<InstallSourceOptions, 'answerBucket' | 'answerMember'>,
     Pick<
       CheckpointerOptions,
       'group' | 'capture' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
@@ -110,6 +110,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       segments,
       references: () => this.#checkpointer.references,
       answerBucket: options.answerBucket,
+      answerMember: options.answerMember,
       appliedIndex: () => driver.status().appliedIndex,
       missing: (indexes) => this.#missing(indexes),
       send: (to, response) => void mesh.sendFetchResponse(to, response),

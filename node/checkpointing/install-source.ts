@@ -11,6 +11,7 @@
  */
 
 import type { Entry, LogIndex } from '../../raft/index.ts'
+import type { MemberQuery } from '../../wire/model/management/member.ts'
 import {
   type BucketQuery,
   FETCH_BYTES_MAX,
@@ -36,6 +37,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
   /** Answers a query about the bucket. Without it, such a query gets no valid answer. */
   readonly answerBucket?: ((query: BucketQuery) => Promise<FetchAnswer>) | undefined
+  readonly answerMember?: ((query: MemberQuery) => Promise<FetchAnswer>) | undefined
   readonly appliedIndex: () => LogIndex
   /**
    * Resolves with those of the log entries that this node has lost. If the option is absent, peers are told of none.
@@ -109,6 +111,7 @@ export class InstallSource {
   #answer(from: string, query: FetchQuery): Promise<FetchAnswer> {
     if (query.what === 'chunk') return this.#chunk(from, query.mark, query.n)
     if (query.what === 'bucket') return this.#options.answerBucket?.(query) ?? Promise.resolve({ what: 'gone' })
+    if (query.what === 'member') return this.#options.answerMember?.(query.query) ?? Promise.resolve({ what: 'gone' })
     if (query.what === 'incomplete') return Promise.resolve({ ...query, segments: this.#options.segments.incomplete })
     const pin = this.#pins.get(from)
     if (pin !== undefined) pin.lastUseMs = this.#options.clock.now()

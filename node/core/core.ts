@@ -42,6 +42,7 @@ import { Cleaner } from '../streams/cleaning/cleaner.ts'
 import { StreamSegments } from '../streams/segments.ts'
 import { StalledGroups } from '../streams/stalled-groups.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
+import { MemberQueries } from './member-queries.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
 import { StatusReporter } from './status-report.ts'
@@ -71,6 +72,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly broadcasts: Broadcasts
   readonly readiness: Readiness
   readonly report: StatusReporter
+  readonly members: MemberQueries
   readonly #options: NodeCoreOptions
   /**
    * This node's id, and the id of its current boot. Until the log has registered the boot, the replica may raise
@@ -120,6 +122,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.requests = this.#makeRequests()
     this.readiness = new Readiness({ config, clock: options.clock, replica: this.replica, gateway: this.gateway })
     this.report = this.#makeReport()
+    this.members = this.#makeMemberQueries()
   }
 
   readonly #onFatal = (error: unknown): void => this.fail(error)
@@ -290,6 +293,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       capture: () => this.replica.capture(machine.checkpointInSteps()),
       machine,
       answerBucket: (query) => this.bucket.members.answer(query),
+      answerMember: async (query) => ({ what: 'member', value: await this.members.answer(query) }),
       segments: this.segments,
       driver,
       restore: (mark, restored) => this.replica.restore(mark, restored),
@@ -371,6 +375,19 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const traffic = new Traffic(durations)
     const { access, replica } = this
     return new Gateway({ access, config, clock, wallNow, boot: this.#boot, replica, bodies, traffic }, this)
+  }
+
+  #makeMemberQueries(): MemberQueries {
+    const { clock, config, mesh } = this.#options
+    return new MemberQueries({
+      own: config.id,
+      clock,
+      replica: this.replica,
+      gateway: this.gateway,
+      client: this.checkpointing.client,
+      isConnected: (peer) => mesh.connected(peer),
+      status: () => this.report.status(),
+    })
   }
 
   #makeRequests(): Requests {
@@ -511,6 +528,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   #leaveMesh(): void {
     this.backups.stop()
     this.bucket.stop()
+    this.members.stop()
     this.checkpointing.stop()
     this.segments.stop()
     this.replica.stop()

@@ -100,6 +100,7 @@ export class ClientSession {
   /** A separate scheduler for long polls, which are the queries that wait for a message or a job's result. */
   readonly longPollScheduler: QueryScheduler
   readonly #options: SessionOptions
+  readonly #attachedMs: number
   readonly #pump: DeliveryPump
   readonly #unconfirmed: UnconfirmedFrames
   /** The highest sequence number that has arrived without a gap, over all connections of the session. */
@@ -122,10 +123,16 @@ export class ClientSession {
     this.socket = socket
     this.#options = options
     this.#lastSequence = lastSequence
+    this.#attachedMs = options.clock.now()
     this.queryScheduler = new QueryScheduler(options.clock)
     this.longPollScheduler = new QueryScheduler(options.clock, LONG_POLLS_OPEN_MAX)
     this.#pump = new DeliveryPump(socket, options)
     this.#unconfirmed = new UnconfirmedFrames(options.traffic, () => options.clock.now())
+  }
+
+  /** The time since the session was attached to this socket. */
+  get ageMs(): number {
+    return Math.floor(this.#options.clock.now() - this.#attachedMs)
   }
 
   get audit(): SessionAudit {

@@ -141,6 +141,18 @@ export class Gateway implements ClientEffects {
     return this.#sessions.get(id)
   }
 
+  allSessions(): Iterable<ClientSession> {
+    return this.#sessions.values()
+  }
+
+  /** Closes a connection for an operator, unless the session has moved to another connection since `epoch`. */
+  closeConnection(id: number, epoch: number): void {
+    const session = this.#sessions.get(id)
+    if (session?.attachment.epoch !== epoch) return
+    disconnect(session, 'an operator has closed the connection')
+    for (const socket of session.socket.sharedBy ?? []) socket.destroy()
+  }
+
   /** Registers a newly opened client socket, and waits for its hello. */
   adopt(socket: FrameSocket): void {
     const { access, clock, config } = this.#options

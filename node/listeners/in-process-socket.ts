@@ -13,7 +13,7 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 type Defer = Clock['defer']
 
 /** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
-export interface RemoteClient {
+export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
   /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
   /** The remote IP address. */
@@ -100,6 +100,14 @@ export class InProcessSocket implements FrameSocket {
 
   get address(): string | undefined {
     return this.#remote?.address
+  }
+
+  get port(): number | undefined {
+    return this.#remote?.port
+  }
+
+  get sharedBy(): FrameSocket['sharedBy'] {
+    return this.#remote?.sharedBy
   }
 
   get verifiedUser(): FrameSocket['verifiedUser'] {

@@ -37,6 +37,9 @@ export interface FrameSocket {
   readonly open: boolean
   /** The IP address of the other end. Undefined within the process. */
   readonly address?: string | undefined
+  readonly port?: number | undefined
+  /** The open TCP connections whose requests an adapter sends through this socket, if there can be several. */
+  readonly sharedBy?: ReadonlySet<NetSocket> | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
   /** The name of the adapter at the other end. Undefined: the other end is a user of the SDK. */
@@ -147,6 +150,10 @@ export class WebFrameSocket implements FrameSocket {
 
   get open(): boolean {
     return this.#socket.readyState === this.#socket.OPEN
+  }
+
+  get port(): number | undefined {
+    return this.#net.remotePort
   }
 
   get address(): string | undefined {

@@ -5,12 +5,12 @@
  *
  *     query      [id, 'chunk', checkpoint's index, n]   |   [id, 'entries', indexes]   |
  *                [id, 'pages', name, index, page, count]   |   [id, 'incomplete']   |   [id, 'lacks', indexes]   |
- *                [id, 'bucket', url, testId]
+ *                [id, 'bucket', url, testId]   |   [id, 'member', query]
  *     answer     u32 header length | header | bytes
  *     header     [id, 'chunk', chunks]   |   [id, 'gone']   |   [id, 'pages', isFinal]   |
  *                [id, 'entries', covered, index, term, type, length, index, …]   |
  *                [id, 'incomplete', segments]   |   [id, 'lacks', appliedIndex, indexes]   |
- *                [id, 'bucket', isDone, problem, localBytes, damaged]
+ *                [id, 'bucket', isDone, problem, localBytes, damaged]   |   [id, 'member', value]
  *
  * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
  */
@@ -18,6 +18,7 @@
 import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import type { BucketMember } from '../../wire/model/management/bucket.ts'
+import type { MemberQuery } from '../../wire/model/management/member.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
 /** The maximum number of log entries that one query to a peer may name. */
@@ -61,6 +62,8 @@ export interface BucketAnswer {
 export type FetchQuery =
   | BucketQuery
   | PagesQuery
+  /** Asks about the peer's resources or client connections. Since machine version 6. */
+  | { readonly what: 'member'; readonly query: MemberQuery }
   /** Asks in how many stream segments the peer still has to fetch missing pages. Since machine version 5. */
   | { readonly what: 'incomplete' }
   /** Asks which of these committed entries, in ascending order, the peer has lost too. Since machine version 5. */
@@ -72,6 +75,7 @@ export type FetchQuery =
 
 export type FetchAnswer =
   | BucketAnswer
+  | { readonly what: 'member'; readonly value: unknown }
   | { readonly what: 'incomplete'; readonly segments: number }
   /**
    * Lists the queried entries that the peer has lost too. An entry is not listed if the peer holds it, may still get it
@@ -110,6 +114,7 @@ const ENTRY_FIELDS = 4
 export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
   if (query.what === 'incomplete') return encode([id, 'incomplete'])
   if (query.what === 'bucket') return encode([id, 'bucket', query.url, query.testId])
+  if (query.what === 'member') return encode([id, 'member', query.query])
   if (query.what === 'pages') return encode([id, 'pages', query.name, query.index, query.page, query.count])
   return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, query.what, query.indexes])
 }
@@ -142,11 +147,22 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
         throw new RangeError('an invalid query about the bucket')
       return { id: count(id), query: { what, url, testId } }
     }
+    case 'member':
+      return { id: count(id), query: { what, query: readMemberQuery(rest[0]) } }
     case 'incomplete':
       return { id: count(id), query: { what } }
     default:
       throw new RangeError('unknown kind of fetch query')
   }
+}
+
+function readMemberQuery(value: unknown): MemberQuery {
+  const { kind, sessions, text, session, epoch } = (value ?? {}) as Readonly<Record<string, unknown>>
+  if (kind === 'resources') return { kind }
+  if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
+  if (kind === 'search' && typeof text === 'string') return { kind, text }
+  if (kind === 'close') return { kind, session: count(session), epoch: count(epoch) }
+  throw new RangeError('an invalid query about the member')
 }
 
 /** Encodes the answer to a peer's query as a list of buffers, so that the bodies in it are not copied here. */
@@ -164,6 +180,8 @@ export function encodeFetchResponse({ id, answer }: FetchResponse): Uint8Array[]
       const { problem = '', localBytes = 0, damaged = 0 } = answer.report
       return withHeader([id, 'bucket', answer.isDone, problem, localBytes, damaged], [])
     }
+    case 'member':
+      return withHeader([id, 'member', answer.value], [])
     case 'gone':
       return withHeader([id, 'gone'], [])
     case 'entries': {
@@ -209,6 +227,8 @@ export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
       }
       return { id: count(id), answer: { what, isDone: isDone === true, report } }
     }
+    case 'member':
+      return { id: count(id), answer: { what, value: rest[0] } }
     case 'gone':
       return { id: count(id), answer: { what } }
     case 'entries': {

@@ -137,8 +137,10 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * Like `logIn`, for the user of an access key whose signature the adapter has verified. The client belongs to no
    * socket, and closes when the key or its user is removed. In a cluster without users, pass undefined: that client
    * closes when the cluster gets its first user. A rejection does not count as a failed login.
+   *
+   * The adapter keeps the sockets that use the client in `sharedBy`, so that operators can list and close them.
    */
-  readonly connectAs: (accessKeyId: string | undefined, name: string) => Promise<Client>
+  readonly connectAs: (accessKeyId: string | undefined, name: string, sharedBy?: ReadonlySet<Socket>) => Promise<Client>
   /** Counts and logs a request with an unknown access key or a wrong signature. */
   readonly rejectLogin: (user: string, address: string | undefined) => void
 }

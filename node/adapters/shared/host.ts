@@ -89,7 +89,7 @@ async function logIn(
   name: string,
   { limitsOutput = false } = {},
 ): Promise<Client> {
-  const remote = limitsOutput ? unbuffered(socket.remoteAddress) : remoteOf(socket)
+  const remote = limitsOutput ? { ...unbuffered(socket.remoteAddress), port: socket.remotePort } : remoteOf(socket)
   // Wait before checking the login, because a node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
   if ('verifier' in login) {
@@ -99,13 +99,18 @@ async function logIn(
   return node.connect({ ...credentialsOf(node.access, login, remote.address), name, ...CLIENT_SETTINGS }, remote)
 }
 
-async function connectAs(node: NodeContext, accessKeyId: string | undefined, name: string): Promise<Client> {
+async function connectAs(
+  node: NodeContext,
+  accessKeyId: string | undefined,
+  name: string,
+  sharedBy?: ReadonlySet<Socket>,
+): Promise<Client> {
   await untilReady(node)
   if (accessKeyId === undefined && !node.access.isOpen) {
     throw new MeshError('Unauthorized', 'the cluster needs the access key of a user')
   }
   // The requests of many sockets share this client, so no single socket may apply backpressure to it.
-  const remote = { ...unbuffered(undefined), accessKeyId }
+  const remote = { ...unbuffered(undefined), accessKeyId, sharedBy }
   return node.connect({ name, ...CLIENT_SETTINGS }, remote)
 }
 
@@ -126,6 +131,7 @@ function unbuffered(address: string | undefined): RemoteClient {
 function remoteOf(socket: Socket): RemoteClient {
   return {
     address: socket.remoteAddress,
+    port: socket.remotePort,
     get bufferedBytes() {
       return socket.writableLength
     },

@@ -62,6 +62,7 @@ class SqsHandler implements ProtocolHandler {
     socket.once('close', () => {
       controller.abort()
       this.#connections.delete(socket)
+      this.#context.clients.removeSocket(socket)
       if (this.#connections.size === 0) this.#onDrained?.()
     })
     this.#server.emit('connection', socket)

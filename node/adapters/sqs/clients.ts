@@ -1,5 +1,6 @@
 /** The SDK clients of the adapter: one for each access key in use, whatever the number of HTTP connections. */
 
+import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -18,6 +19,8 @@ const MACHINE_VERSION = 5
 interface Pooled {
   readonly client: Client
   readonly raw: RawClient
+  /** The open HTTP connections that have sent requests through the client. */
+  readonly sockets: Set<Socket>
   wasUsed: boolean
 }
 
@@ -48,14 +51,24 @@ export class ClientPool {
     return connecting
   }
 
+  /** Records that an HTTP connection uses the client of this access key, for the list of connections. */
+  addSocket(accessKeyId: string | undefined, socket: Socket): void {
+    if (!socket.destroyed) this.#open.get(accessKeyId)?.sockets.add(socket)
+  }
+
+  removeSocket(socket: Socket): void {
+    for (const { sockets } of this.#open.values()) sockets.delete(socket)
+  }
+
   async closeAll(): Promise<void> {
     this.#cancelSweep()
     await Promise.all([...this.#open.keys()].map((key) => this.#close(key)))
   }
 
   async #connect(accessKeyId: string | undefined): Promise<RawClient> {
+    const sockets = new Set<Socket>()
     const client = await this.#host
-      .connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`)
+      .connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`, sockets)
       .catch((error: unknown) => {
         // The node believed the cluster to have no users, and did not check the request's signature. The signature may
         // be valid, so the client should retry.
@@ -73,7 +86,7 @@ export class ClientPool {
       void client.close()
       throw error
     }
-    this.#open.set(accessKeyId, { client, raw, wasUsed: true })
+    this.#open.set(accessKeyId, { client, raw, sockets, wasUsed: true })
     return raw
   }
 

@@ -123,6 +123,7 @@ export class PendingRequest {
   ): Promise<string> {
     const { host, clients, responses } = this.#context
     const client = await clients.get(accessKeyId)
+    clients.addSocket(accessKeyId, this.#request.socket)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
     const traceHeader = this.#request.headers['x-amzn-trace-id'] as string | undefined
     const [view, baseUrl] = [host.viewOf(client.session), this.#baseUrl]

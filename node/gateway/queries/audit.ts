@@ -1,4 +1,4 @@
-/** Writes the audit log for queries: those that export all messages or password hashes, and forbidden ones. */
+/** Writes the audit log for queries: those that export all messages or password hashes or close a connection, and forbidden ones. */
 
 import type { Query } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -40,6 +40,7 @@ export class QueryAudit {
    * their queries, so a connection gets only one line for each kind, but every export and import gets its own.
    */
   forbidden(session: ClientSession, { what, name }: Query): void {
+    if (what === 'closeConnection') return this.closedConnection(session, name ?? '', 'Forbidden')
     const isCopy = Object.hasOwn(actions, what)
     const readsMessages = ['peek', 'list', 'locate', 'job', 'jobs', 'readStream', 'storeValue', 'storeKeys'].includes(
       what,
@@ -52,6 +53,10 @@ export class QueryAudit {
   /** Logs that the dry run of an import found a command that the cluster rejects. */
   importRefused(session: ClientSession, code: string): void {
     this.#write(session, 'dryRun', 'cluster', code)
+  }
+
+  closedConnection(session: ClientSession, subject: string, result: string): void {
+    this.#write(session, 'closeConnection', subject, result)
   }
 
   #isNew(session: ClientSession, what: string): boolean {

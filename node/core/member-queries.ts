@@ -1,0 +1,161 @@
+/** Asks the members about their resources and their client connections, and answers when another member asks (ADR 57). */
+import type { Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import type { ConnectionRow } from '../../wire/frames/session.ts'
+import {
+  MEMBER_QUERIES_VERSION,
+  type MemberAnswers,
+  type MemberQuery,
+  type NodeResources,
+  type SocketDetails,
+} from '../../wire/model/management/member.ts'
+import { inSlices } from '../base/time-slice.ts'
+import type { FetchClient } from '../checkpointing/fetch-client.ts'
+import { otherMembers } from '../checkpointing/lost-entries.ts'
+import { formatHostPort } from '../config/address.ts'
+import type { ClientSession } from '../gateway/client-session.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import type { Members } from '../gateway/queries/listings.ts'
+import type { Replica } from '../replica/replica.ts'
+
+/** How often a query is sent to a member that does not answer. */
+const TRIES_MAX = 2
+/** No address is longer, so a longer text is not sent to the members. */
+const ADDRESS_CHARS_MAX = 100
+
+export interface MemberQueriesOptions {
+  readonly own: string
+  readonly clock: Clock
+  readonly replica: Pick<Replica, 'machine' | 'membership'>
+  readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection'>
+  readonly client: Pick<FetchClient, 'request'>
+  readonly isConnected: (peer: string) => boolean
+  readonly status: () => NodeResources
+}
+
+export class MemberQueries implements Members {
+  readonly #options: MemberQueriesOptions
+  readonly #pending = new Set<AbortController>()
+
+  constructor(options: MemberQueriesOptions) {
+    this.#options = options
+  }
+
+  stop(): void {
+    for (const each of this.#pending) each.abort()
+  }
+
+  resources(): Promise<NodeResources[]> {
+    const problem = this.#isSupported ? 'the member does not answer' : 'the cluster is not upgraded yet'
+    return Promise.all(
+      this.#members.map(async (node) => (await this.#ask(node, { kind: 'resources' })) ?? { node, problem }),
+    )
+  }
+
+  async describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]> {
+    const details = new Map<number, SocketDetails | undefined>()
+    const askNode = async (node: string): Promise<void> => {
+      const sessions = rows.filter((row) => row.node === node).map(({ session }) => session)
+      const answer = await this.#ask(node, { kind: 'describe', sessions })
+      for (const [i, session] of sessions.entries()) details.set(session, answer?.[i])
+    }
+    await Promise.all([...new Set(rows.map(({ node }) => node))].map(askNode))
+    return rows.map((row) => ({ ...row, ...details.get(row.session) }))
+  }
+
+  async search(text: string): Promise<ReadonlySet<number>> {
+    if (text === '' || text.length > ADDRESS_CHARS_MAX) return new Set()
+    const answers = await Promise.all(this.#members.map((node) => this.#ask(node, { kind: 'search', text })))
+    return new Set(answers.flatMap((sessions) => sessions ?? []))
+  }
+
+  async close(session: number): Promise<void> {
+    const attachment = this.#options.replica.machine.sessions.get(session)?.attachment
+    if (attachment === undefined) throw new MeshError('NotFound', `no connection has the session ${session}`)
+    const { node, epoch } = attachment
+    if (await this.#ask(node, { kind: 'close', session, epoch })) return
+    if (this.#isSupported)
+      throw new MeshError('Timeout', `the connection is at the node ${node}, which does not answer`)
+    throw new MeshError(
+      'Unsupported',
+      `closing a connection of another node needs machine version ${MEMBER_QUERIES_VERSION}`,
+    )
+  }
+
+  async answer(query: MemberQuery): Promise<MemberAnswers[MemberQuery['kind']]> {
+    const { clock, gateway, status } = this.#options
+    switch (query.kind) {
+      case 'resources': {
+        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms } = status()
+        const measured = {
+          ...(diskFreeBytes !== undefined && { diskFreeBytes }),
+          ...(memoryBytes !== undefined && { memoryBytes }),
+        }
+        return { node, version, ...measured, diskFull, sessions, alarms }
+      }
+      case 'describe':
+        return query.sessions.map((session) => this.#detailsOf(session))
+      case 'search': {
+        const [text, found] = [query.text.toLowerCase(), [] as number[]]
+        await inSlices(clock, gateway.allSessions(), ({ socket, attachment }) => {
+          if ([protocolOf(socket), ...addressesOf(socket)].some((each) => each.includes(text)))
+            found.push(attachment.session)
+        })
+        return found
+      }
+      case 'close':
+        gateway.closeConnection(query.session, query.epoch)
+        return true
+    }
+  }
+
+  get #members(): string[] {
+    const { own, replica } = this.#options
+    return [own, ...otherMembers(replica.membership, own)].sort()
+  }
+
+  /** A member of an older release would close the link on which it gets such a query. */
+  get #isSupported(): boolean {
+    return this.#options.replica.machine.version >= MEMBER_QUERIES_VERSION
+  }
+
+  #detailsOf(id: number): SocketDetails {
+    const session = this.#options.gateway.session(id)
+    if (session === undefined) return {}
+    const { socket, ageMs } = session
+    const [address] = addressesOf(socket)
+    const sockets = socket.sharedBy?.size
+    return {
+      protocol: protocolOf(socket),
+      ...(address && { address }),
+      ...(sockets !== undefined && { sockets }),
+      ageMs,
+    }
+  }
+
+  /** Resolves with undefined if the member does not answer. */
+  async #ask<Query extends MemberQuery>(node: string, query: Query): Promise<MemberAnswers[Query['kind']] | undefined> {
+    const { client, isConnected, own } = this.#options
+    if (node === own) return (await this.answer(query)) as MemberAnswers[Query['kind']]
+    if (!this.#isSupported || !isConnected(node)) return undefined
+    const stop = new AbortController()
+    this.#pending.add(stop)
+    const answer = await client.request(node, { what: 'member', query }, stop.signal, TRIES_MAX)
+    this.#pending.delete(stop)
+    return answer?.what === 'member' ? (answer.value as MemberAnswers[Query['kind']]) : undefined
+  }
+}
+
+/** A session for publishes over HTTP has an empty protocol. */
+function protocolOf({ protocol = 'sdk' }: ClientSession['socket']): string {
+  return protocol || 'http'
+}
+
+function* addressesOf(socket: ClientSession['socket']): Iterable<string> {
+  for (const { remoteAddress, remotePort: port } of socket.sharedBy ?? [
+    { remoteAddress: socket.address, remotePort: socket.port },
+  ]) {
+    const host = remoteAddress?.replace(/^::ffff:/, '')
+    if (host !== undefined) yield port === undefined ? host : formatHostPort({ host, port })
+  }
+}

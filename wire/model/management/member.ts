@@ -1,0 +1,52 @@
+/** Facts that each member of the cluster knows only about itself, and the queries with which other members get them. */
+
+/** The machine version from which all members answer these queries. */
+export const MEMBER_QUERIES_VERSION = 6
+
+/** A row of `admin.nodes`. A member that does not answer has only `node` and `problem`. */
+export interface NodeResources {
+  /** The member's id. */
+  readonly node: string
+  /** Why the member's figures are missing. */
+  readonly problem?: string
+  /** The version of its meshmq package. */
+  readonly version?: string
+  /** The free space on its disk. */
+  readonly diskFreeBytes?: number
+  /** True if the free space on its disk is below its reserve. */
+  readonly diskFull?: boolean
+  /** The resident memory of its process. */
+  readonly memoryBytes?: number
+  /** The number of sessions that are attached to it. */
+  readonly sessions?: number
+  /** Alerts about the member, for people to read. */
+  readonly alarms?: readonly string[]
+}
+
+/** What only a connection's own node knows. All fields are absent if that node does not answer. */
+export interface SocketDetails {
+  /** `sdk`, `http`, or the name of an adapter: `amqp`, `kafka`, `redis` or `sqs`. */
+  readonly protocol?: string
+  /** The client's IP address and port. Absent for a client in the node's process. */
+  readonly address?: string
+  /** Only for SQS: the number of HTTP connections that share the session. `address` is that of the oldest one. */
+  readonly sockets?: number
+  /** The time since the client connected to this node, milliseconds. */
+  readonly ageMs?: number
+}
+
+export type MemberQuery =
+  | { readonly kind: 'resources' }
+  | { readonly kind: 'describe'; readonly sessions: readonly number[] }
+  | { readonly kind: 'search'; readonly text: string }
+  /** With the epoch, a repeated query does not close the client's next connection. */
+  | { readonly kind: 'close'; readonly session: number; readonly epoch: number }
+
+export interface MemberAnswers {
+  readonly resources: NodeResources
+  /** In the order of the query's sessions. */
+  readonly describe: readonly SocketDetails[]
+  /** The sessions whose protocol or address contains the text. */
+  readonly search: readonly number[]
+  readonly close: true
+}
