@@ -61,7 +61,7 @@ describe('wrong arguments are reported on one line, with exit code 2', () => {
     ['an unknown option', ['pub', 'a', 'b', '--cuont', '3'], /unknown option '--cuont' \(Did you mean --count\?\)/],
     [
       'a setting that is written as an option',
-      ['queue', 'declare', 'q', '--max-attempts', '3'],
+      ['queue', 'set', 'q', '--max-attempts', '3'],
       /unknown option '--max-attempts': settings of queues have no dashes, as in maxAttempts=VALUE/,
     ],
     ['a missing argument', ['pub'], /missing required argument 'topic'/],

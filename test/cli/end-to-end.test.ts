@@ -330,7 +330,7 @@ describe('meshmq queue and cluster', () => {
     await emptyQueue('listed', 'listed.topic')
     await mesh('pub', 'listed.topic', 'x', '--count', '7')
     const { stdout } = await mesh('queue', 'ls')
-    expect(stdout).toMatch(/^QUEUE +READY +UNSETTLED +CONSUMERS +BINDINGS +DELAYED +PAUSED\n/)
+    expect(stdout).toMatch(/^QUEUE +READY +IN-FLIGHT +CONSUMERS +BINDINGS +DELAYED +PAUSED\n/)
     expect(stdout).toMatch(/^listed +7 +0 +0 +listed\.topic +0$/m)
     const all = JSON.parse((await mesh('queue', 'ls', '--json')).stdout) as QueueStats[]
     expect(all.find(({ queue }) => queue === 'listed')).toMatchObject({ ready: 7, bindings: ['listed.topic'] })

@@ -89,7 +89,7 @@ it('lists connections', async () => {
   await client.respond('price', () => 1)
   const { stdout } = await onTerminal('connections', '--search', 'worker')
   expect(stdout).toMatch(
-    /^CLIENT +USER +NODE +CONSUMERS +RESPONDERS +UNSETTLED +SESSION\nworker\\u001b\[2J +- +n1 +0 +1 +0 +\d+\n$/,
+    /^CLIENT +USER +NODE +CONSUMERS +RESPONDERS +IN-FLIGHT +SESSION +PROTOCOL +ADDRESS +AGE\nworker\\u001b\[2J +- +n1 +0 +1 +0 +\d+ +sdk +127\.0\.0\.1:\d+ +\w+\n$/,
   )
   const all: { client: string }[] = JSON.parse((await mesh('connections', '--json')).stdout)
   expect(all.map((each) => each.client)).toEqual(['meshmq-cli', 'worker\x1b[2J'])

@@ -1,8 +1,12 @@
-/** `meshmq connections`: lists the clients that are connected to any node of the cluster. */
-import { type Command, Option } from 'commander'
+/** `meshmq connections`: lists the clients that are connected to any node of the cluster, and closes their connections. */
+import type { Command } from 'commander'
 import type { Client, Connection, ConnectionOrder } from '../../../client/index.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { formatDuration } from '../io/duration.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { sortOption } from '../io/sort-option.ts'
 
 interface ConnectionsOptions extends SessionOptions {
   readonly sort: ConnectionOrder
@@ -17,25 +21,44 @@ const PAGE = 500
 export function addConnectionsCommand(program: Command): void {
   const command = program
     .command('connections')
-    .description('list the connected clients of all nodes')
-    .addOption(new Option('--sort <column>', 'column to sort by').choices(orders).default('client'))
-    .option('--search <text>', 'only clients whose name or node contains this text')
+    .description('list the connected clients of all nodes, or close a connection')
+    .addOption(sortOption(orders, 'client'))
+    .option('--search <text>', 'only clients whose name, user, node, protocol or address contains this text')
     .option('--json', 'print a JSON array')
     .addHelpText(
       'after',
-      example('meshmq connections --sort unsettled', "The command's own connection has the name meshmq-cli."),
+      example('meshmq connections --sort in-flight', "The command's own connection has the name meshmq-cli."),
     )
   addSessionOptions(command).action(listConnections)
+  command
+    .command('close')
+    .description('close the connection of a client, which may connect again')
+    .argument('<session>', "the number in the column SESSION of 'meshmq connections'", parseInteger(0))
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText(
+      'after',
+      example('meshmq connections close 40960', "It takes the options of 'meshmq connections' for servers and logins."),
+    )
+    .action(async (session: number, { yes }: { readonly yes?: boolean }) => {
+      if (!yes) await confirm(`Close the connection of the session ${session}?`)
+      await withClient(command.opts<SessionOptions>(), ({ admin }) => admin.closeConnection(session))
+    })
 }
 
 async function listConnections(options: ConnectionsOptions): Promise<void> {
   const connections = await withClient(options, (client) => fetchAll(client, options))
   if (options.json) return printJson(connections)
   if (connections.length === 0) return printLine('no connections')
-  const rows = connections.map(({ client, user, node, consumers, listeners, unsettled, session }) => {
-    return [client || '(no name)', user || '-', node, consumers, listeners, unsettled, session]
+  const rows = connections.map(({ client, user, node, consumers, listeners, unsettled, session, ...socket }) => {
+    const { protocol = '-', address = '-', ageMs } = socket
+    const age = ageMs === undefined ? '-' : formatDuration(ageMs - (ageMs % 1_000))
+    return [client || '(no name)', user || '-', node, consumers, listeners, unsettled, session, protocol, address, age]
   })
-  await printTable(['CLIENT', 'USER', 'NODE', 'CONSUMERS', 'RESPONDERS', 'UNSETTLED', 'SESSION'], rows)
+  await printTable(
+    ['CLIENT', 'USER', 'NODE', 'CONSUMERS', 'RESPONDERS', 'IN-FLIGHT', 'SESSION', 'PROTOCOL', 'ADDRESS', 'AGE'],
+    rows,
+    ['CLIENT', 'ADDRESS'],
+  )
 }
 
 async function fetchAll(client: Client, { sort, search }: ConnectionsOptions): Promise<Connection[]> {

@@ -168,7 +168,7 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
     stats.paused ? 'yes' : '',
   ])
   // Add new columns at the end of this table, since scripts read the existing columns by position.
-  await printTable(['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED'], rows)
+  await printTable(['QUEUE', 'READY', 'IN-FLIGHT', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED'], rows)
 }
 
 async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
@@ -176,6 +176,8 @@ async function showQueue(name: string, options: QueueCommandOptions): Promise<vo
   if (options.json) return printJson(stats)
   const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo', 'policies'].includes(key))
   const rows = fields.map(([key, value]) => {
+    // Scripts find a row by the name of its JSON field.
+    if (key === 'unsettled') return [key, `${value} (in flight)`]
     if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
     return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key) + policyNote(stats.policies, key)]
   })

@@ -1,7 +1,8 @@
 /** `meshmq queue declare`, `set`, `unset` and `settings`: the declared settings of queues, and operators' overrides. */
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Client, QueueChanges } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { checkPattern } from '../../../wire/model/name-checks.ts'
 import {
   type ChangeableSettings,
   defaultRetryRule,
@@ -15,6 +16,8 @@ import { describeUnknownOption } from '../../config/suggest-option.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { durationIn } from '../io/duration.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
+import { collect } from '../io/parse.ts'
+import { parseSize } from '../io/size.ts'
 
 const all = Object.keys(queueSettings) as QueueSettingName[]
 const changeable = all.filter((name) => !queueSettings[name].isFixed) as (keyof ChangeableSettings)[]
@@ -25,6 +28,13 @@ the first delay, the factor by which it grows, and the longest delay. A setting 
 can be JSON, as in 'rate={"count":10,"perMs":"1s"}'. setting=null unsets a setting.
 results=1h keeps the results of jobs for an hour.`.trim()
 
+/** The flags that `queue declare` shares with `stream declare`, and the setting that each one stands for. */
+const sharedFlags: readonly (readonly [flag: string, setting: QueueSettingName, help?: string])[] = [
+  ['--max-age <duration>', 'ttlMs', 'messages expire after this time, such as 7d (ttlMs)'],
+  ['--max-bytes <size>', 'maxBytes', 'hold this much, such as 500MB; needs --overflow (maxBytes)'],
+  ['--max-count <n>', 'maxLength', 'hold this many ready messages; needs --overflow (maxLength)'],
+]
+
 /** Adds a hint to commander's error for an unknown option that is the name of a setting, such as `--max-attempts`. */
 export function withSettingHint(message: string): string {
   const [, option = ''] = /unknown option '--([\w-]+)/.exec(message) ?? []
@@ -32,17 +42,55 @@ export function withSettingHint(message: string): string {
   return isQueueSetting(name) ? `${message}: settings of queues have no dashes, as in ${name}=VALUE` : message
 }
 
-export function addSettingCommands(queue: Command): void {
+function addDeclareCommand(queue: Command): void {
   const declare = queue
     .command('declare')
     .alias('create')
     .description('create a queue, or change its settings')
     .argument('<name>', 'name of the queue')
     .argument('[setting=value...]', `any of ${all.join(', ')}`, collectSettings(all), {})
-    .addHelpText('after', example('meshmq queue declare billing maxAttempts=10 retry=1s,2,1h', aboutSettings))
-  addSessionOptions(declare).action((name: string, settings: QueueChanges, options: SessionOptions) =>
-    withClient(options, (client) => client.queue(name).declare(settings)),
+    .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collect)
+    .addHelpText(
+      'after',
+      example(
+        "meshmq queue declare billing --bind 'orders.#' --max-age 7d --max-attempts 10",
+        `Each setting is also a flag: --max-attempts 10 is the same as maxAttempts=10.\n${aboutSettings}`,
+      ),
+    )
+  const flags = addSettingFlags(declare)
+  addSessionOptions(declare).action(
+    (name: string, given: QueueChanges, options: SessionOptions & { readonly bind?: readonly string[] }) => {
+      const entries = [given, ...flags.map((flag) => declare.getOptionValue(flag) ?? {})].flatMap(Object.entries)
+      const repeated = entries.find(([setting], i) => entries.findIndex(([other]) => other === setting) < i)
+      if (repeated !== undefined) throw new MeshError('Validation', `the setting ${repeated[0]} is given twice`)
+      const { bind = [] } = options
+      for (const pattern of bind) checkPattern(pattern)
+      return withClient(options, async (client) => {
+        await client.queue(name).declare(Object.fromEntries(entries))
+        for (const pattern of bind) await client.queue(name).bind(pattern)
+      })
+    },
   )
+}
+
+/** Adds a flag for each setting. Returns the names of the options, whose values are `QueueChanges`. */
+function addSettingFlags(command: Command): string[] {
+  const flags: typeof sharedFlags = [
+    ...sharedFlags,
+    ['--overflow <rule>', 'overflow', 'what a full queue does: reject, drop-oldest or reject-dead-letter'],
+    ...all
+      .filter((name) => name !== 'maxBytes' && name !== 'overflow')
+      .map((name) => [`--${name.replace(/[A-Z]/g, '-$&').toLowerCase()} <value>`, name] as const),
+  ]
+  return flags.map(([flag, setting, help]) => {
+    const option = new Option(flag, help).argParser((text) => collectSettings(all)(`${setting}=${text}`))
+    command.addOption(option.hideHelp(help === undefined))
+    return option.attributeName()
+  })
+}
+
+export function addSettingCommands(queue: Command): void {
+  addDeclareCommand(queue)
   const set = queue
     .command('set')
     .description('override the settings that applications declare')
@@ -129,6 +177,7 @@ function valueIn(name: QueueSettingName, text: string): unknown {
   if (text === 'true' || text === 'false') return text === 'true'
   const { type } = queueSettings[name]
   if (text.startsWith('{')) return mapIn(text, type === 'opaque map' || type === 'protocol settings')
+  if (type === 'bytes' && /^[\d.]+ ?[a-z]+$/i.test(text)) return parseSize(text)
   if (type === 'dead letters') return text
   if (type === 'retry rule') return retryRuleIn(text)
   if (type === 'result rule') return { ttlMs: fieldIn('ttlMs', numberIn(text)) }

@@ -6,6 +6,7 @@ import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } 
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
 import { printBytes, printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
+import { columnName, sortOption } from '../io/sort-option.ts'
 import { tableLines, terminalTable } from '../io/table.ts'
 
 interface TopOptions extends SessionOptions {
@@ -28,7 +29,7 @@ interface Sample {
 const columns = {
   name: { head: 'QUEUE', value: ({ queue }: QueueRow) => queue },
   ready: { head: 'READY', value: ({ ready }: QueueRow) => ready },
-  unsettled: { head: 'UNSETTLED', value: ({ unsettled }: QueueRow) => unsettled },
+  unsettled: { head: 'IN-FLIGHT', value: ({ unsettled }: QueueRow) => unsettled },
   delayed: { head: 'DELAYED', value: ({ delayed }: QueueRow) => delayed },
   consumers: { head: 'CONSUMERS', value: ({ consumers }: QueueRow) => consumers },
   published: { head: 'IN/S', value: ({ rates }: QueueRow) => rates?.published ?? '-' },
@@ -53,7 +54,7 @@ export function addTopCommand(program: Command): void {
   const top = program
     .command('top')
     .description('watch the busiest queues: depth, throughput, and the age of the oldest message')
-    .addOption(new Option('--sort <column>', 'column to sort by').choices(Object.keys(columns)).default('ready'))
+    .addOption(sortOption(Object.keys(columns), 'ready'))
     .option('--search <text>', 'only queues whose names contain this text')
     .option('--limit <n>', 'how many queues (default: as many as fit)', parseInteger(1, ROWS_MAX))
     .addOption(
@@ -135,8 +136,8 @@ function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOpti
   const sum =
     cluster === undefined
       ? 'no rates yet'
-      : `${cluster.published} in/s, ${cluster.settled} done/s, ${cluster.ready} ready, ${cluster.unsettled} unsettled`
-  const title = `${new Date().toTimeString().slice(0, 8)}  ${total} queues, by ${sort}: ${sum}`
+      : `${cluster.published} in/s, ${cluster.settled} done/s, ${cluster.ready} ready, ${cluster.unsettled} in flight`
+  const title = `${new Date().toTimeString().slice(0, 8)}  ${total} queues, by ${columnName(sort)}: ${sum}`
   const all = Object.values(columns)
   const heads = all.map(({ head }) => head)
   const rows = queues.map((row) => all.map(({ value }) => value(row)))

@@ -1,0 +1,13 @@
+/** The option `--sort` of tables that have a column for messages in flight. */
+import { Option } from 'commander'
+
+/** `keys` are the SDK's sort keys. The help calls `unsettled` `in-flight`, and both are accepted. */
+export function sortOption(keys: readonly string[], byDefault: string): Option {
+  const option = new Option('--sort <column>', 'column to sort by').choices(keys.map(columnName)).default(byDefault)
+  const check = option.parseArg!
+  return option.argParser((text) => (check(columnName(text), byDefault) === 'in-flight' ? 'unsettled' : text))
+}
+
+export function columnName(key: string): string {
+  return key === 'unsettled' ? 'in-flight' : key
+}
