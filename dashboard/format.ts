@@ -51,6 +51,11 @@ export function moment(at: Date): string {
   return time.format(at)
 }
 
+/** Formats a time in the browser's time zone as a `datetime-local` field does, such as `2026-07-01T14:05:09.250`. */
+export function localTime(at: Date): string {
+  return new Date(at.getTime() - at.getTimezoneOffset() * MINUTE).toISOString().slice(0, -1)
+}
+
 /** Formats a time of day, such as `14:05:09`. */
 export function clock(at: Date): string {
   return timeOfDay.format(at)

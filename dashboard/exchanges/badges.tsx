@@ -8,13 +8,13 @@ export function ExchangeBadges({ exchange }: { readonly exchange: Exchange }) {
   const { durable, autoDelete, internal, alternate, hashHeader, delayed } = exchange
   const source = policyText(exchange.policies, 'alternate')
   const badges: (Badge | false)[] = [
-    delayed === true && { text: 'delayed', title: 'AMQP publishers delay messages with the header x-delay' },
-    hashHeader !== undefined && { text: `hashes ${hashHeader}`, title: 'This header chooses the binding' },
-    !durable && { text: 'transient', title: 'Declared as not durable. It is stored like every other exchange.' },
-    autoDelete && { text: 'auto-delete', title: 'The exchange is deleted with its last binding' },
-    internal && { text: 'internal', title: 'Only other exchanges can route messages to it' },
+    delayed === true && { text: 'delays by x-delay', title: 'AMQP publishers delay messages with the header x-delay' },
+    hashHeader !== undefined && { text: `hashes the header ${hashHeader}`, title: 'This header chooses the binding' },
+    !durable && { text: 'declared as not durable', title: 'It is stored like every other exchange.' },
+    autoDelete && { text: 'deleted with its last binding', title: 'Declared as auto-delete' },
+    internal && { text: 'only for other exchanges', title: 'Only other exchanges can route messages to it' },
     alternate !== undefined && {
-      text: `AE ${alternate}`,
+      text: `unroutable messages to ${alternate}`,
       title: `Unroutable messages go to ${alternate}${source === undefined ? '' : `, by the ${source}`}`,
     },
   ]

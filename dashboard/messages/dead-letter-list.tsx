@@ -1,14 +1,17 @@
 /** Dead letters: their numbers by origin and reason with buttons to redrive them, and then the messages. */
+
+import { useState } from 'preact/hooks'
 import type { Client, LocatedDeadLetterCount, QueueStats } from '../../client/browser.ts'
 import { count, counted } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
 import { Action } from '../parts/action.tsx'
-import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
+import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { useMay } from '../permissions.ts'
 import { DEFAULT_DEAD_LETTERS } from '../queues/settings.tsx'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { MessageList } from './message-list.tsx'
+import { DeadLetterMessages } from './dead-letter-messages.tsx'
+import type { Source } from './dead-letter-pages.ts'
 
 const columns: readonly Column[] = [
   { label: 'From queue' },
@@ -30,25 +33,28 @@ export async function deadLettersFrom(client: Client, stats: QueueStats): Promis
 }
 
 interface DeadLetterListProps {
-  /** The route of the page. Its parameters `in`, `origin` and `reason` choose which messages are shown. */
+  /** The route of the page. Its parameters `in`, `origin`, `reason` and `search` choose which messages are shown. */
   readonly route: Route
   readonly counts: readonly LocatedDeadLetterCount[]
   /** Only dead letters from this queue are shown and redriven. */
   readonly origin?: string
+  /** The list has all ready messages of this queue, including those that are not dead letters. */
+  readonly holder?: string
   readonly refresh: () => void
 }
 
-export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterListProps) {
+export function DeadLetterList({ route, counts, origin, holder, refresh }: DeadLetterListProps) {
   const client = useClient()
   const may = useMay()
+  const [redrives, setRedrives] = useState(0)
   if (counts.length === 0) return null
   const params = Object.fromEntries(route.params)
-  const { offset, limit } = listOptions(route, ['name'])
+  const { offset, limit, search } = listOptions(route, ['name'])
   const chosen = counts.find(
     (row) => row.deadLetterQueue === params.in && row.queue === params.origin && row.reason === params.reason,
   )
   const holders = [...new Set(counts.map((row) => row.deadLetterQueue))]
-  const holder = chosen?.deadLetterQueue ?? holders[0]!
+  const sources = chosen ? sourcesOf([chosen], chosen.queue) : holder ? [{ queue: holder }] : sourcesOf(counts, origin)
   const total = counts.reduce((sum, row) => sum + row.messages, 0)
   const redrive = async (
     queues: readonly string[],
@@ -57,6 +63,7 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
     let moved = 0
     for (const queue of queues)
       moved += await client.queue(queue).redrive({ origin: filter.queue, reason: filter.reason })
+    setRedrives((before) => before + 1)
     refresh()
     return `${counted(moved, 'message')} redriven.`
   }
@@ -64,6 +71,7 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
     linkTo(route.page, route.name, {
       tab: params.tab,
       offset,
+      search,
       ...(row !== chosen && { in: row.deadLetterQueue, origin: row.queue, reason: row.reason }),
     })
   return (
@@ -95,9 +103,10 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
       </Table>
       <Pager route={route} offset={offset} total={counts.length} />
       <div class="title">
-        <h2>{chosen === undefined ? `In ${holder}` : `From ${chosen.queue}, ${chosen.reason}`}</h2>
+        <h2>{chosen === undefined ? 'Newest first' : `From ${chosen.queue}, ${chosen.reason}`}</h2>
+        <Search route={route} label="Search errors and messages" />
         <p class="buttons">
-          {counts.length > 1 && may('write', origin) && (
+          {counts.length > 1 && search === '' && may('write', origin) && (
             <Action
               label="Redrive all"
               question={`Moves ${counted(total, 'dead letter')} back to the queues that they came from.`}
@@ -106,14 +115,21 @@ export function DeadLetterList({ route, counts, origin, refresh }: DeadLetterLis
           )}
         </p>
       </div>
-      <MessageList
-        route={route}
-        queue={holder}
-        state="ready"
-        origin={chosen?.queue ?? origin}
-        reason={chosen?.reason}
+      <DeadLetterMessages
+        key={JSON.stringify([search, redrives, chosen && sources])}
+        sources={sources}
+        search={search}
+        revision={JSON.stringify(counts)}
         refresh={refresh}
       />
     </>
   )
+}
+
+/** Returns one source for each queue and reason. The reason excludes the queue's messages that are not dead letters. */
+function sourcesOf(counts: readonly LocatedDeadLetterCount[], origin: string | undefined): Source[] {
+  const sources = counts.map(
+    ({ deadLetterQueue: queue, reason }) => [`${reason} ${queue}`, { queue, origin, reason }] as const,
+  )
+  return [...new Map(sources).values()]
 }

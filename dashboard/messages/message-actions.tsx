@@ -8,7 +8,7 @@ interface MessageActionsProps {
   /** The queue that has the message. */
   readonly queue: string
   readonly message: Pick<ListedMessage, 'id' | 'state' | 'isDeadLetter' | 'deadLetters'>
-  readonly refresh: () => void
+  readonly refresh: (hasChanged: boolean) => void
 }
 
 /** The queue that a dead letter came from. Undefined for other messages. */
@@ -25,7 +25,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
   // The message may have moved on since the page showed it.
   const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
     const wasThere = await call
-    refresh()
+    refresh(Boolean(wasThere))
     return wasThere ? done : `Nothing has changed: ${missed}.`
   }
   return (

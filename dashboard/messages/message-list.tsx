@@ -1,5 +1,5 @@
 /** The messages of a queue in one state, a page at a time, each with its actions. */
-import type { DeathReason, ListedMessage } from '../../client/browser.ts'
+import type { ListedMessage } from '../../client/browser.ts'
 import { count } from '../format.ts'
 import { type Column, CursorPager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -17,9 +17,6 @@ interface MessageListProps {
   readonly route: Route
   readonly queue: string
   readonly state: ListedMessage['state']
-  /** `origin` and `reason` filter a list of dead letters. */
-  readonly origin?: string | undefined
-  readonly reason?: DeathReason | undefined
   /** Called after a change of a message. */
   readonly refresh: () => void
 }
@@ -32,12 +29,12 @@ const times = {
   'in-flight': { label: 'Delivered', of: (message: ListedMessage) => message.since },
 }
 
-const deathOf = ({ isDeadLetter, deadLetters }: ListedMessage) => (isDeadLetter ? deadLetters[0] : undefined)
+export const deathOf = ({ isDeadLetter, deadLetters }: ListedMessage) => (isDeadLetter ? deadLetters[0] : undefined)
 
-export function MessageList({ route, queue, state, origin, reason, refresh }: MessageListProps) {
+export function MessageList({ route, queue, state, refresh }: MessageListProps) {
   const client = useClient()
   const after = route.params.get('after') ?? undefined
-  const options = { state, origin, reason, after, max: PAGE_ROWS }
+  const options = { state, after, max: PAGE_ROWS }
   const key = JSON.stringify([queue, options])
   const poll = usePoll(async () => ({ key, ...(await client.queue(queue).list(options)) }), 2 * SECOND, key)
   // The previous list stays on screen until the requested one arrives. Its rows must not offer actions meanwhile, since
@@ -71,7 +68,7 @@ export function MessageList({ route, queue, state, origin, reason, refresh }: Me
               </a>
             </td>
             <td class="content">
-              <Excerpt message={message} queue={origin ?? queue} />
+              <Excerpt message={message} queue={queue} />
             </td>
             <td class="number minor">{count(deathOf(message)?.attempts ?? message.attempt)}</td>
             <td class="number">
@@ -86,14 +83,19 @@ export function MessageList({ route, queue, state, origin, reason, refresh }: Me
   )
 }
 
-function Excerpt({ message, queue }: { readonly message: ListedMessage; readonly queue: string }) {
+export function Excerpt({ message, queue }: { readonly message: ListedMessage; readonly queue: string }) {
   const { topic, client, node } = message
   const death = deathOf(message)
   const error = death === undefined ? message.lastError?.message : (death.error ?? death.reason)
   return (
     <>
       <div class="excerpt">
-        {topic !== queue && topic !== '' && <span class="badge">{topic}</span>} <code>{bodyPreview(message)}</code>
+        {topic !== queue && topic !== '' && (
+          <span class="badge" title="The topic">
+            {topic}
+          </span>
+        )}{' '}
+        <code>{bodyPreview(message)}</code>
       </div>
       {error !== undefined && (
         <div class="excerpt bad">

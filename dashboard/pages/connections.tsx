@@ -1,9 +1,13 @@
 /** The clients that are connected to any node of the cluster. */
 
-import { count } from '../format.ts'
+import type { Connection } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
+import { count, duration } from '../format.ts'
 import type { PageProps } from '../page.ts'
+import { Action } from '../parts/action.tsx'
 import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
@@ -12,37 +16,40 @@ const sorts = ['client', 'node', 'consumers', 'unsettled'] as const
 const columns: readonly Column[] = [
   { label: 'Client', sort: 'client' },
   { label: 'User', isMinor: true },
-  { label: 'Node', sort: 'node' },
+  { label: 'Node', sort: 'node', isMinor: true },
+  { label: 'Age', isNumber: true, title: 'The time since it connected' },
   { label: 'Session', isNumber: true, isMinor: true, title: 'Part of the ids of its messages' },
-  { label: 'Consumers', sort: 'consumers', isNumber: true },
+  { label: 'Consumers', sort: 'consumers', isNumber: true, isMinor: true },
   { label: 'Responders', isNumber: true, isMinor: true, title: 'Patterns that it answers requests for' },
-  { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered to it and not settled yet' },
+  {
+    label: 'In flight',
+    sort: 'unsettled',
+    isNumber: true,
+    title: 'Messages delivered to it and not acknowledged or rejected yet',
+  },
+  { label: '', isNumber: true },
 ]
 
 export function Connections({ route }: PageProps) {
   const client = useClient()
   const options = listOptions(route, sorts)
-  const { value, error } = usePoll(() => client.admin.connections(options), 2 * SECOND, JSON.stringify(options))
+  const { value, error, refresh } = usePoll(
+    () => client.admin.connections(options),
+    2 * SECOND,
+    JSON.stringify(options),
+  )
   return (
     <>
       <div class="title">
         <h1>Connections</h1>
-        <Search route={route} label="Search clients and nodes" />
+        <Search route={route} label="Search names and addresses" />
       </div>
       <Failure error={error} />
       {value !== undefined && (
         <>
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
-            {value.connections.map(({ session, client: name, user, node, consumers, listeners, unsettled }) => (
-              <tr key={session}>
-                <td class="name">{name === '' ? <span class="quiet">without a name</span> : name}</td>
-                <td class="name minor">{user}</td>
-                <td class="name">{node}</td>
-                <td class="number minor">{session}</td>
-                <td class="number">{count(consumers)}</td>
-                <td class="number minor">{count(listeners)}</td>
-                <td class="number">{count(unsettled)}</td>
-              </tr>
+            {value.connections.map((connection) => (
+              <Row key={connection.session} connection={connection} refresh={refresh} />
             ))}
           </List>
           {value.total === 0 && <Nothing>No client matches.</Nothing>}
@@ -50,5 +57,62 @@ export function Connections({ route }: PageProps) {
         </>
       )}
     </>
+  )
+}
+
+function Row({ connection, refresh }: { readonly connection: Connection; readonly refresh: () => void }) {
+  const {
+    session,
+    client: name,
+    user,
+    node,
+    consumers,
+    listeners,
+    unsettled,
+    protocol,
+    address,
+    sockets = 1,
+    ageMs,
+  } = connection
+  const client = useClient()
+  const may = useMay()
+  const from = address === undefined ? '' : ` from ${address}${sockets > 1 ? ` and ${count(sockets - 1)} more` : ''}`
+  const effect =
+    protocol === 'sdk'
+      ? 'If the client is still running, it connects again and keeps its messages in flight.'
+      : 'The client may connect again.'
+  const close = async (): Promise<string> => {
+    await client.admin.closeConnection(session)
+    refresh()
+    return 'The connection is closed.'
+  }
+  return (
+    <tr>
+      <td class="name">
+        {name === '' ? <span class="quiet">without a name</span> : name}
+        {protocol !== undefined && <div class="quiet">{protocol + from}</div>}
+      </td>
+      <td class="name minor">{user}</td>
+      <td class="name minor">{node}</td>
+      <td class="number">{duration(ageMs)}</td>
+      <td class="number minor">{session}</td>
+      <td class="number minor">{count(consumers)}</td>
+      <td class="number minor">{count(listeners)}</td>
+      <td class="number">{count(unsettled)}</td>
+      <td class="number">
+        {session === RawClient.of(client).session ? (
+          <span class="quiet">this page</span>
+        ) : (
+          may('manage') && (
+            <Action
+              label="Disconnect"
+              isDangerous
+              question={`Closes the connection of ${name || 'a client'}${from}. ${effect}`}
+              run={close}
+            />
+          )
+        )}
+      </td>
+    </tr>
   )
 }

@@ -89,8 +89,8 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
       label: 'Ready',
       count: ready,
       view:
-        heldHere.length > 0 ? (
-          <DeadLetterList route={route} counts={heldHere} refresh={refreshAll} />
+        heldHere.length > 0 && stats.group === undefined ? (
+          <DeadLetterList route={route} counts={heldHere} holder={queue} refresh={refreshAll} />
         ) : (
           <MessageList {...messages} state="ready" />
         ),

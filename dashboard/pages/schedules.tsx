@@ -1,4 +1,5 @@
 /** The list of schedules. */
+import type { ScheduleProblemKind } from '../../wire/model/schedule.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { BadgeList } from '../parts/badge-list.tsx'
@@ -10,6 +11,16 @@ import { linkTo } from '../route.ts'
 import { AddSchedule, ScheduleActions } from '../schedules/schedule-actions.tsx'
 import { Destination, Rule } from '../schedules/schedule-text.tsx'
 import { useClient } from '../session.ts'
+
+const problemTexts: Readonly<Record<ScheduleProblemKind, string>> = {
+  forbidden: 'its owner may not publish',
+  unroutable: 'no queue gets its messages',
+  full: 'its destination is full',
+  never: 'never due again',
+  clock: 'the clock was set back',
+  unreadable: 'its rule is unreadable',
+  late: 'runs late',
+}
 
 const columns: readonly Column[] = [
   { label: 'Schedule' },
@@ -43,7 +54,9 @@ export function Schedules({ route }: PageProps) {
             <tr key={id}>
               <td class="name">
                 <a href={linkTo('schedules', id)}>{id}</a>{' '}
-                {problem && <BadgeList badges={[{ text: problem.kind, title: problem.message, isWarning: true }]} />}
+                {problem && (
+                  <BadgeList badges={[{ text: problemTexts[problem.kind], title: problem.message, isWarning: true }]} />
+                )}
               </td>
               <td class="name">
                 <Rule schedule={schedule} />

@@ -1,4 +1,4 @@
-/** One stream: its stats and settings, its partitions, the messages of one of them, and its deletion. */
+/** One stream: its stats and settings, its partitions, its messages, and its deletion. */
 
 import type { StreamStats } from '../../client/browser.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
@@ -16,11 +16,10 @@ import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { ConsumerGroups } from '../streams/consumer-groups.tsx'
+import { RecordBrowser } from '../streams/record-browser.tsx'
 import { retentionText } from '../streams/retention-text.ts'
 import { StoreValues } from '../streams/store-values.tsx'
 import { StreamGroups } from '../streams/stream-groups.tsx'
-import { StreamMessages } from '../streams/stream-messages.tsx'
-import { isSearch, SearchForm, SearchResults } from '../streams/stream-search.tsx'
 
 const columns: readonly Column[] = [
   { label: 'Partition' },
@@ -76,8 +75,6 @@ function Contents({ route, stream }: StreamProps) {
   const { retention, bindings, partitions, oldest, maxKeys, maxBytes } = stream
   const isStore = retention === 'latest'
   const mayRead = useMay()('read stream', stream.stream)
-  const chosen = Number(route.params.get('partition'))
-  const partition = partitions[chosen] === undefined ? 0 : chosen
   const hasSeveral = partitions.length > 1
   return (
     <>
@@ -108,20 +105,11 @@ function Contents({ route, stream }: StreamProps) {
           <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
         </>
       )}
-      <h2>
-        {hasSeveral && mayRead && !isSearch(route)
-          ? `Messages of partition ${partition}`
-          : isStore
-            ? 'Values'
-            : 'Messages'}
-      </h2>
-      {mayRead && !isStore && <SearchForm route={route} />}
+      <h2>{isStore ? 'Values' : 'Messages'}</h2>
       {mayRead && isStore ? (
         <StoreValues route={route} store={stream.stream} />
-      ) : mayRead && isSearch(route) ? (
-        <SearchResults key={`${route.name} ${route.params}`} route={route} />
       ) : mayRead ? (
-        <StreamMessages key={partition} route={route} stream={stream} partition={partition} />
+        <RecordBrowser route={route} stream={stream} />
       ) : (
         <Nothing>Reading the messages takes the permission ‘read’ for this stream.</Nothing>
       )}
@@ -132,7 +120,7 @@ function Contents({ route, stream }: StreamProps) {
 function Partitions({ route, stream: { partitions }, hasLinks }: StreamProps & { readonly hasLinks: boolean }) {
   const { offset, limit } = listOptions(route, ['partition'])
   return (
-    <>
+    <div class="partitions">
       <Table columns={columns}>
         {[...partitions.entries()]
           .slice(offset, offset + limit)
@@ -140,7 +128,9 @@ function Partitions({ route, stream: { partitions }, hasLinks }: StreamProps & {
             <tr key={partition}>
               <td>
                 {hasLinks ? (
-                  <a href={linkTo(route.page, route.name, { partition, offset })}>Partition {partition}</a>
+                  <a href={linkTo(route.page, route.name, { partition: String(partition), offset })}>
+                    Partition {partition}
+                  </a>
                 ) : (
                   `Partition ${partition}`
                 )}
@@ -153,6 +143,6 @@ function Partitions({ route, stream: { partitions }, hasLinks }: StreamProps & {
           ))}
       </Table>
       <Pager route={route} offset={offset} total={partitions.length} />
-    </>
+    </div>
   )
 }

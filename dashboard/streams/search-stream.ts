@@ -1,6 +1,7 @@
 /** Searches the keys, headers and bodies of a stream's messages in the browser. */
 import type { ReadFrom, Stream, StreamMessage } from '../../client/browser.ts'
-import { decodingError, textOf, valueText } from '../messages/body-text.ts'
+import { contains, sizeOf } from '../messages/matches.ts'
+import { byTime } from './records.ts'
 
 /** A search pauses at the first of these limits. */
 const MATCHES_MAX = 50
@@ -13,32 +14,29 @@ export interface SearchProgress {
   /** Sorted by time. */
   readonly matches: readonly StreamMessage[]
   readonly isRunning: boolean
-  /** The position after which a paused search continues. */
+  /** The position after which the search continues. Absent at the end of the stream. */
   readonly after?: string
+}
+
+/** Returns the test for the route's parameters `key`, which must be the whole key, and `search`. */
+export function filterOf(params: URLSearchParams): (message: StreamMessage) => boolean {
+  const [key, text] = [params.get('key'), params.get('search')]
+  return (message) => (key === null || message.key === key) && (text === null || contains(message, text))
 }
 
 export async function* searchStream(
   stream: Stream,
-  text: string,
+  isMatch: (message: StreamMessage) => boolean,
   from: ReadFrom,
   signal: AbortSignal,
 ): AsyncGenerator<SearchProgress> {
-  const sought = text.toLowerCase()
   let [searched, bytes, matches] = [0, 0, [] as StreamMessage[]]
   for await (const message of stream.read({ from, follow: false, onGap() {}, signal })) {
-    const texts = [message.key ?? '']
-    if (decodingError(message) === undefined) {
-      bytes += message.raw.length
-      texts.push(
-        textOf(message, 0),
-        ...Object.entries(message.headers).map(([name, value]) => `${name}: ${valueText(value)}`),
-      )
-    }
-    if (texts.some((each) => each.toLowerCase().includes(sought)))
-      matches = [...matches, message].sort((a, b) => a.timestamp.getTime() - b.timestamp.getTime())
+    bytes += sizeOf(message)
+    if (isMatch(message)) matches = [...matches, message].sort(byTime)
     if (++searched === MESSAGES_MAX || bytes >= BYTES_MAX || matches.length === MATCHES_MAX)
       return yield { searched, matches, isRunning: false, after: message.position }
-    if (searched % PROGRESS_MESSAGES === 0) yield { searched, matches, isRunning: true }
+    if (searched % PROGRESS_MESSAGES === 0) yield { searched, matches, isRunning: true, after: message.position }
   }
   yield { searched, matches, isRunning: false }
 }

@@ -1,93 +1,107 @@
-/** The messages of one partition of a stream, a page at a time, from the newest to the oldest. */
-import { useState } from 'preact/hooks'
+/** The messages of a stream or of one partition, a page at a time, from the newest to the oldest. */
+import { useEffect, useState } from 'preact/hooks'
 import type { StreamMessage, StreamStats } from '../../client/browser.ts'
-import { count } from '../format.ts'
+import { endsOf } from '../../wire/model/stream.ts'
+import { count, localTime, moment } from '../format.ts'
 import { bodyPreview, bodyText, decodingError } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
 import { Detail } from '../parts/details.tsx'
-import { NumberField, numberIn } from '../parts/fields.tsx'
 import { type Column, PageLink, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { Time } from '../parts/time.tsx'
-import { SECOND, usePoll } from '../poll.ts'
-import { linkTo, type Route } from '../route.ts'
+import { linkTo, type Params, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { readPartition } from './read-partition.ts'
-
-const PAGE_ROWS = 20
+import { offsetsText, type RecordPage, readPage } from './record-page.ts'
 
 const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
 
 interface StreamMessagesProps {
-  /** Its parameter `before` is the offset at which the page ends. Without it, the page has the newest messages. */
+  /** Its parameters choose the page, as `readPage` describes. */
   readonly route: Route
   readonly stream: StreamStats
-  readonly partition: number
+  /** Undefined for all partitions. */
+  readonly partition: number | undefined
 }
 
-export function StreamMessages({ route, stream, partition }: StreamMessagesProps) {
+export function StreamMessages({ route: { page: path, name, params }, stream, partition }: StreamMessagesProps) {
   const client = useClient()
-  const given = Math.floor(Number(route.params.get('before')))
-  const before = given > 0 ? given : Infinity
-  const isNewest = before === Infinity
-  const key = `${partition} ${before}`
-  const { value, error } = usePoll(
-    async () => ({ key, ...(await readPartition(client, stream, partition, before, PAGE_ROWS)) }),
-    // Only the retention changes an older page.
-    (isNewest ? 2 : 30) * SECOND,
-    key,
-  )
-  const isCurrent = value?.key === key
-  const older = isCurrent ? value.older : undefined
-  const { first, next } = stream.partitions[partition]!
-  const newer = Math.max(before, first) + PAGE_ROWS
-  const to = (end?: number) => linkTo(route.page, route.name, { ...Object.fromEntries(route.params), before: end })
+  // A page is read once, so that its rows stay in place. The previous page is shown until the next one has arrived.
+  const [loaded, setLoaded] = useState<{ key: string; page?: RecordPage; error?: Error }>()
+  const [reloads, setReloads] = useState(0)
+  const key = `${params} ${reloads}`
+  useEffect(() => {
+    const stop = new AbortController()
+    readPage(client, stream.stream, partition, params, stop.signal).then(
+      (page) => stop.signal.aborted || setLoaded({ key, page }),
+      (error: Error) => stop.signal.aborted || setLoaded({ key, error }),
+    )
+    return () => stop.abort()
+  }, [key])
+  const { page, error } = loaded ?? {}
+  const shown = [...stream.partitions.entries()].filter(([each]) => each === (partition ?? each))
+  const hasOlder = page && shown.some(([each, { first }]) => first < (page.starts[each] ?? 0))
+  const hasNewer = page && shown.some(([each, stats]) => endsOf(stats).readableEnd > (page.ends[each] ?? 0))
+  const isNewest = !['before', 'from', 'time'].some((each) => params.has(each))
+  const to = (place: Params): string =>
+    linkTo(path, name, { partition: partition?.toString(), offset: params.get('offset') ?? 0, ...place })
   return (
-    <div class="messages of-stream" aria-busy={!isCurrent}>
+    <div class="messages of-stream" aria-busy={loaded?.key !== key}>
       <Failure error={error} />
-      {value?.messages.length === 0 && <Nothing>{`There are no ${isNewest ? '' : 'older '}messages.`}</Nothing>}
-      <MessageTable messages={value?.messages ?? []} />
-      {(!isNewest || older !== undefined) && (
-        <nav class="pager" aria-label="Pages of messages">
-          <PageLink href={isNewest ? undefined : to()}>Newest</PageLink>
-          <PageLink href={isNewest ? undefined : to(newer < next ? newer : undefined)}>← Newer</PageLink>
-          <PageLink href={older === undefined ? undefined : to(older)}>Older →</PageLink>
-        </nav>
+      {loaded === undefined && <Nothing>Reading the partitions…</Nothing>}
+      {page?.messages.length === 0 && (
+        <Nothing>{`There are no ${isNewest ? '' : params.has('before') ? 'older ' : 'later '}messages.`}</Nothing>
       )}
-      <form
-        class="inline"
-        onSubmit={(event) => {
-          event.preventDefault()
-          const offset = numberIn(new FormData(event.currentTarget), 'offset')
-          location.hash = to(offset === undefined ? undefined : offset + 1)
-        }}
-      >
-        <NumberField label="Offset" name="offset" />
-        <button type="submit">Jump</button>
-      </form>
+      <MessageTable stream={stream.stream} messages={page?.messages ?? []} showsPartitions={shown.length > 1} />
+      <nav class="pager" aria-label="Pages of messages">
+        <a href={to({})} onClick={() => isNewest && setReloads(reloads + 1)}>
+          Newest
+        </a>
+        <PageLink href={hasNewer ? to({ from: offsetsText(page.ends, partition) }) : undefined}>← Newer</PageLink>
+        <PageLink href={hasOlder ? to({ before: offsetsText(page.starts, partition) }) : undefined}>Older →</PageLink>
+        <PageLink href={hasOlder ? to({ from: '0' }) : undefined}>Oldest</PageLink>
+      </nav>
     </div>
   )
 }
 
-export function MessageTable(props: {
+interface MessageTableProps {
+  readonly stream: string
   readonly messages: readonly StreamMessage[]
-  readonly showsPartitions?: boolean
-}) {
-  const { messages, showsPartitions } = props
+  readonly showsPartitions: boolean
+}
+
+export function MessageTable({ stream, messages, showsPartitions }: MessageTableProps) {
   return (
     <Table columns={[{ label: showsPartitions ? 'Partition:offset' : 'Offset' }, ...columns]}>
-      {messages.map((message) => (
-        <tr key={`${message.partition} ${message.offset}`}>
-          <td>{showsPartitions ? `${message.partition}:${message.offset}` : count(message.offset)}</td>
-          <td class="content excerpt">{message.key}</td>
-          <td class="content">
-            <Content message={message} />
-          </td>
-          <td class="number">
-            <Time at={message.timestamp} />
-          </td>
-        </tr>
-      ))}
+      {messages.map((message) => {
+        const { partition, offset, key, timestamp } = message
+        return (
+          <tr key={`${partition} ${offset}`}>
+            <td>
+              <a
+                href={linkTo('streams', stream, { partition: String(partition), before: offset + 1 })}
+                title="Show it in its partition"
+              >
+                {showsPartitions ? `${partition}:${offset}` : count(offset)}
+              </a>
+            </td>
+            <td class="content excerpt">
+              {key && (
+                <a href={linkTo('streams', stream, { key })} title="Find all messages with this key">
+                  {key}
+                </a>
+              )}
+            </td>
+            <td class="content">
+              <Content message={message} />
+            </td>
+            <td class="number">
+              <time dateTime={timestamp.toISOString()} title={moment(timestamp)}>
+                {localTime(timestamp).replace('T', ' ')}
+              </time>
+            </td>
+          </tr>
+        )
+      })}
     </Table>
   )
 }
@@ -98,7 +112,12 @@ export function Content({ message }: { readonly message: StreamMessage }) {
   return (
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary class="excerpt">
-        {message.topic !== '' && <span class="badge">{message.topic}</span>} <code>{bodyPreview(message)}</code>
+        {message.topic !== '' && (
+          <span class="badge" title="The topic">
+            {message.topic}
+          </span>
+        )}{' '}
+        {message.deleted ? <span class="quiet">the key is deleted</span> : <code>{bodyPreview(message)}</code>}
       </summary>
       {isOpen && (
         <>

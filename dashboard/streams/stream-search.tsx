@@ -1,73 +1,60 @@
-/** The search in all partitions of a stream. The route's parameters `search`, `since` and `after` describe it. */
+/** The search in all partitions of a stream. The route's parameters `key`, `search`, `since` and `after` describe it. */
 import { useEffect, useState } from 'preact/hooks'
 import { counted } from '../format.ts'
-import { textIn } from '../parts/fields.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { type SearchProgress, searchStream } from './search-stream.ts'
+import { timeIn } from './record-page.ts'
+import { filterOf, type SearchProgress, searchStream } from './search-stream.ts'
 import { MessageTable } from './stream-messages.tsx'
 
-export function isSearch({ params }: Route): boolean {
-  return params.has('search') || params.has('since')
-}
-
-export function SearchForm({ route }: { readonly route: Route }) {
-  const { page, name, params } = route
-  return (
-    <form
-      class="inline"
-      key={`${params.get('search')} ${params.get('since')}`}
-      onSubmit={(event) => {
-        event.preventDefault()
-        const values = new FormData(event.currentTarget)
-        location.hash = linkTo(page, name, { search: textIn(values, 'search'), since: textIn(values, 'since') })
-      }}
-    >
-      <label>
-        Text in a key, header or body
-        <input type="search" name="search" defaultValue={params.get('search') ?? ''} />
-      </label>
-      <label>
-        Since
-        <input type="datetime-local" step={1} name="since" defaultValue={params.get('since') ?? ''} />
-      </label>
-      <button type="submit">Search</button>
-      {isSearch(route) && <a href={linkTo(page, name)}>End the search</a>}
-    </form>
-  )
-}
-
-/** Searches once. Give it a new `key` for another search. */
-export function SearchResults({ route: { page, name, params } }: { readonly route: Route }) {
+/** Searches once. Give it a new `key` for another search. `total` is the number of messages in the stream. */
+export function SearchResults({
+  route: { page, name, params },
+  total,
+}: {
+  readonly route: Route
+  readonly total: number
+}) {
   const client = useClient()
   const [progress, setProgress] = useState<SearchProgress>({ searched: 0, matches: [], isRunning: true })
   const [error, setError] = useState<Error>()
+  const [stop] = useState(() => new AbortController())
   useEffect(() => {
-    const stop = new AbortController()
-    const [after, since] = [params.get('after'), params.get('since')]
-    const from = after ? { after } : since ? { time: new Date(since) } : 'first'
     const search = async () => {
-      for await (const each of searchStream(client.stream(name!), params.get('search') ?? '', from, stop.signal))
+      const [after, time] = [params.get('after'), timeIn(params, 'since')]
+      const from = after ? { after } : time ? { time } : 'first'
+      for await (const each of searchStream(client.stream(name!), filterOf(params), from, stop.signal))
         setProgress(each)
     }
     search().catch((failure: Error) => stop.signal.aborted || setError(failure))
     return () => stop.abort()
   }, [])
   const { searched, matches, isRunning, after } = progress
-  const outcome = error ? 'The search has failed.' : isRunning ? 'Searching…' : 'The search has reached the end.'
+  const pause = (): void => {
+    stop.abort()
+    setProgress({ ...progress, isRunning: false })
+  }
+  const isWhole = !params.has('after') && !params.has('since')
   return (
     <div class="messages of-stream">
       <Failure error={error} />
       <p role="status">
         {`Found ${matches.length} in ${counted(searched, 'message')}. `}
-        {after === undefined ? (
-          outcome
-        ) : (
+        {isRunning && !error ? (
+          <>
+            <progress aria-label="Searching" {...(isWhole && { value: searched, max: Math.max(1, total) })} />{' '}
+            <button type="button" disabled={after === undefined} onClick={pause}>
+              Stop
+            </button>
+          </>
+        ) : after !== undefined ? (
           <a href={linkTo(page, name, { ...Object.fromEntries(params), after })}>Continue</a>
+        ) : (
+          `The search has ${error ? 'failed' : 'reached the end'}.`
         )}
       </p>
-      <MessageTable messages={matches} showsPartitions />
+      <MessageTable stream={name!} messages={matches} showsPartitions />
     </div>
   )
 }

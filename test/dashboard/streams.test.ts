@@ -45,6 +45,7 @@ it('A stream is listed, paged through and deleted, as far as the permissions all
       return true
     })
   const follow = (name: string) => page.getByRole('link', { name }).click()
+  await follow('Partition 0')
   await shows(49, 30)
   await follow('Older')
   await shows(29, 10)
@@ -53,8 +54,8 @@ it('A stream is listed, paged through and deleted, as far as the permissions all
   expect(await page.getByRole('link', { name: 'Older' }).count()).toBe(0)
   await follow('Newer')
   await shows(29, 10)
-  await follow('Newest')
   await append(50)
+  await follow('Newest')
   await shows(50, 31)
   await page.getByText('{"n":50}').click()
   await sees(page, 'acme')
@@ -85,10 +86,11 @@ it('A search finds keys, headers and bodies in all partitions, and continues aft
   const page = await openDashboard(mesh.url('n1'), 'streams/orders')
   const enter = async (label: string, text: string) => {
     await page.getByLabel(label).fill(text)
-    await page.getByRole('button', { name: label === 'Offset' ? 'Jump' : 'Search' }).click()
+    await page.getByRole('button', { name: label === 'Offset' ? 'Jump to offset' : 'Search' }).click()
   }
   await enter('Offset', '2')
   await eventually(async () => (await page.locator('.messages td:first-child').allInnerTexts()).join() === '2,1,0')
+  await go(page, 'Search')
   await enter('Text in a key', 'needle')
   await sees(page, 'Found 3 in 63 messages. The search has reached the end.')
   await sees(page, '<b>Needle</b>')

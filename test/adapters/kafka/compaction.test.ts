@@ -2,6 +2,7 @@
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import type { ReadOptions } from '../../../client/index.ts'
+import { readPage } from '../../../dashboard/streams/record-page.ts'
 import { GZIP } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -221,4 +222,20 @@ it('More partitions than the cleaner takes at once are all cleaned and counted',
       .poll(() => kafka.fetch(topic, 0, each), { timeout: 120_000 })
       .toMatchObject({ records: [{ value: 'new' }] })
   expect((await sdk.stream(topic).stats()).messages).toBe(partitions.length)
+})
+
+it('The dashboard reads across the gaps of a cleaned topic in both directions', async () => {
+  const { sdk, topic, write, untilOffsets } = await setUp({ ...PROMPT, 'delete.retention.ms': '0' })
+  await write(`a${'b'.repeat(500)}cC${'d'.repeat(500)}`)
+  await untilOffsets([0, 500, 1002])
+  for (const params of ['', 'from=0']) {
+    const { messages } = await readPage(
+      sdk,
+      topic,
+      undefined,
+      new URLSearchParams(params),
+      new AbortController().signal,
+    )
+    expect(messages.map(({ key, offset }) => `${key}${offset}`)).toEqual(['d1002', 'b500', 'a0'])
+  }
 })

@@ -1,7 +1,7 @@
 /** The readers of all protocols agree on the end of a stream that Kafka's transactions write to. */
 import amqp from 'amqplib'
 import { describe, expect, it } from 'vitest'
-import { readPartition } from '../../../dashboard/streams/read-partition.ts'
+import { readPage } from '../../../dashboard/streams/record-page.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { REDIS_PORT, redisAt, untilBlocked } from '../redis/cluster.ts'
 import { newName, useCluster, wireClientOf } from './cluster.ts'
@@ -59,8 +59,8 @@ describe.each(['the tail', 'segments', 'a compacted topic'])('in %s', (place) =>
   })
 
   it('the dashboard lists what can be read, without waiting', async () => {
-    const { sdk, stream } = await setUp(place)
-    const { messages } = await readPartition(sdk, await stream.stats(), 0, Number.POSITIVE_INFINITY, 10)
+    const { sdk, topic } = await setUp(place)
+    const { messages } = await readPage(sdk, topic, 0, new URLSearchParams(), new AbortController().signal)
     expect(messages.map(({ offset }) => offset)).toEqual([0])
   })
 })

@@ -1,0 +1,202 @@
+/** The list of dead letters, newest first, with the redrive of a selection. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Client } from '../../client/browser.ts'
+import { count, counted } from '../format.ts'
+import { Action } from '../parts/action.tsx'
+import { type Column, Table } from '../parts/list.tsx'
+import { Failure } from '../parts/notice.tsx'
+import { Time } from '../parts/time.tsx'
+import { useMay } from '../permissions.ts'
+import { linkTo } from '../route.ts'
+import { useClient } from '../session.ts'
+import { type DeadLetterPage, type DeadLetterRow, deadLetterPages, type Source, timeOf } from './dead-letter-pages.ts'
+import { MessageActions, originOf } from './message-actions.tsx'
+import { deathOf, Excerpt } from './message-list.tsx'
+
+const columns: readonly Column[] = [
+  { label: 'Id' },
+  { label: 'Message' },
+  { label: 'Attempt', isNumber: true, isMinor: true },
+  { label: 'Dead-lettered', isNumber: true },
+  { label: '', isNumber: true },
+]
+
+interface DeadLetterMessagesProps {
+  readonly sources: readonly Source[]
+  readonly search: string
+  /** Changes when the counts of dead letters change. */
+  readonly revision: string
+  /** Called after a change of a message. */
+  readonly refresh: () => void
+}
+
+/** A message that has failed in several queues has one dead letter for each, all with the same id. */
+const keyOf = ({ queue, message }: DeadLetterRow): string => JSON.stringify([queue, message.id, originOf(message)])
+
+/** Give it a new `key` for another search or filter. */
+export function DeadLetterMessages({ sources, search, revision, refresh }: DeadLetterMessagesProps) {
+  const client = useClient()
+  const may = useMay()
+  const { page, error, isFirst, restart, older, drop } = usePages(sources, search)
+  const [selection, setSelection] = useState<readonly string[]>([])
+  const selectable = page.rows.filter(({ message }) => message.isDeadLetter && may('write', originOf(message)))
+  const selected = selectable.filter((row) => selection.includes(keyOf(row)))
+  // The rows stay in place while the user selects, searches or reads older pages.
+  const isLive = isFirst && search === '' && selected.length === 0 && page.state !== 'running'
+  const shownRevision = useRef(revision)
+  useEffect(() => {
+    if (!isLive || shownRevision.current === revision) return
+    shownRevision.current = revision
+    restart()
+  }, [revision, isLive])
+  const changed = (rows: readonly DeadLetterRow[]): void => {
+    const keys = rows.map(keyOf)
+    drop(keys)
+    setSelection((all) => all.filter((key) => !keys.includes(key)))
+    shownRevision.current = ''
+    refresh()
+  }
+  const toggle = (key: string): void =>
+    setSelection(selection.includes(key) ? selection.filter((each) => each !== key) : [...selection, key])
+  const isAll = selected.length === selectable.length
+  return (
+    <div class="messages dead-letters" aria-busy={page.state === 'running' && search === '' && !error}>
+      <Failure error={error} />
+      {search !== '' && !error && (
+        <p role="status">
+          {`Searched ${counted(page.searched, 'message')}. `}
+          {
+            { running: 'Searching…', paused: 'Older ones may match too.', ended: 'The search has reached the end.' }[
+              page.state
+            ]
+          }
+        </p>
+      )}
+      {selectable.length > 0 && (
+        <p class="buttons">
+          <button type="button" onClick={() => setSelection(isAll ? [] : selectable.map(keyOf))}>
+            {isAll ? 'Select none' : 'Select this page'}
+          </button>
+          {selected.length > 0 && (
+            <Action
+              label={`Redrive ${selected.length} selected`}
+              isMain
+              question={`Moves ${counted(selected.length, 'dead letter')} back to the queues that they came from.`}
+              run={() => redrive(client, selected, changed)}
+            />
+          )}
+        </p>
+      )}
+      <Table columns={columns}>
+        {page.rows.map((row) => {
+          const { queue, message } = row
+          return (
+            <tr key={keyOf(row)} aria-selected={selected.includes(row)}>
+              <td class="name">
+                {selectable.includes(row) && (
+                  <input
+                    type="checkbox"
+                    aria-label={`Select ${message.id}`}
+                    checked={selected.includes(row)}
+                    onChange={() => toggle(keyOf(row))}
+                  />
+                )}
+                <a href={linkTo('messages', message.id, { queue, origin: originOf(message) })}>
+                  <code>{message.id}</code>
+                </a>
+              </td>
+              <td class="content">
+                <Excerpt message={message} queue={sources[0]?.origin ?? queue} />
+              </td>
+              <td class="number minor">{count(deathOf(message)?.attempts ?? message.attempt)}</td>
+              <td class="number">
+                <Time at={timeOf(row)} />
+              </td>
+              <td class="number">
+                <MessageActions
+                  queue={queue}
+                  message={message}
+                  refresh={(hasChanged) => (hasChanged ? changed([row]) : restart())}
+                />
+              </td>
+            </tr>
+          )
+        })}
+      </Table>
+      <nav class="pager" aria-label="Pages of messages">
+        <button type="button" onClick={restart}>
+          Newest
+        </button>
+        <button type="button" disabled={page.state !== 'paused'} onClick={older}>
+          Older →
+        </button>
+      </nav>
+    </div>
+  )
+}
+
+function usePages(sources: readonly Source[], search: string) {
+  const client = useClient()
+  const [page, setPage] = useState<DeadLetterPage>({ rows: [], searched: 0, state: 'running' })
+  const [error, setError] = useState<Error>()
+  const [isFirst, setFirst] = useState(true)
+  const [dropped, setDropped] = useState<readonly string[]>([])
+  const reading = useRef<{ pages: AsyncGenerator<DeadLetterPage, void>; stop: AbortController } | undefined>(undefined)
+  const load = async (first: boolean): Promise<void> => {
+    const { pages, stop } = reading.current!
+    setFirst(first)
+    setError(undefined)
+    setPage((last) => ({ ...last, state: 'running' }))
+    try {
+      for (let updates = 0; ; updates++) {
+        const { value } = await pages.next()
+        if (!value || stop.signal.aborted) return
+        if (updates === 0) setDropped([])
+        setPage(value)
+        if (value.state !== 'running') return
+      }
+    } catch (failure) {
+      if (stop.signal.aborted) return
+      setError(failure as Error)
+      setPage((last) => ({ ...last, state: 'ended' }))
+    }
+  }
+  const restart = (): void => {
+    reading.current?.stop.abort()
+    const stop = new AbortController()
+    reading.current = { pages: deadLetterPages(client, sources, search, stop.signal), stop }
+    void load(true)
+  }
+  useEffect(() => {
+    restart()
+    return () => reading.current?.stop.abort()
+  }, [])
+  return {
+    page: { ...page, rows: page.rows.filter((row) => !dropped.includes(keyOf(row))) },
+    error,
+    isFirst,
+    restart,
+    older: () => void load(false),
+    /** Hides rows whose messages have left their queue. */
+    drop: (keys: readonly string[]) => setDropped((all) => [...all, ...keys]),
+  }
+}
+
+/** Makes one call for each queue and origin, so that copies from other origins stay. Resolves with the text of the result. */
+async function redrive(
+  client: Client,
+  rows: readonly DeadLetterRow[],
+  onMoved: (rows: readonly DeadLetterRow[]) => void,
+): Promise<string> {
+  let moved = 0
+  for (let left = rows; left.length > 0; ) {
+    const [queue, origin] = [left[0]!.queue, originOf(left[0]!.message)]
+    const batch = left.filter((row) => row.queue === queue && originOf(row.message) === origin)
+    const done = await client.queue(queue).redrive({ ids: batch.map(({ message }) => message.id), origin })
+    if (done > 0) onMoved(batch)
+    moved += done
+    left = left.filter((row) => !batch.includes(row))
+  }
+  const rest = moved < rows.length ? ' The others are no longer there, or their queues do not exist.' : ''
+  return `${counted(moved, 'message')} redriven.${rest}`
+}

@@ -1,0 +1,76 @@
+/** Reads and searches the dead letters of several queues, newest first. */
+import type { Client, ListedMessage, ListOptions, MeshError } from '../../client/browser.ts'
+import { merge } from '../merge.ts'
+import { contains, sizeOf } from './matches.ts'
+import { deathOf } from './message-list.tsx'
+
+/** A page ends at the first of these limits. */
+const PAGE_ROWS = 50
+const MESSAGES_MAX = 100_000
+const BYTES_MAX = 64 * 1024 * 1024
+const PROGRESS_MESSAGES = 500
+/** The highest `max` of `queue.list`. */
+const LIST_MAX = 100
+
+/** A queue that holds dead letters, and the filter for them. */
+export interface Source extends Pick<ListOptions, 'origin' | 'reason'> {
+  readonly queue: string
+}
+
+export interface DeadLetterRow {
+  /** The queue that holds the message. */
+  readonly queue: string
+  readonly message: ListedMessage
+}
+
+export interface DeadLetterPage {
+  readonly rows: readonly DeadLetterRow[]
+  /** The number of messages that were read for this page and the earlier ones. */
+  readonly searched: number
+  /** `running`: the page is incomplete. `paused`: a further page follows. */
+  readonly state: 'running' | 'paused' | 'ended'
+}
+
+/** Yields the pages of the messages that contain the text, and the progress of each page. */
+export async function* deadLetterPages(
+  client: Client,
+  sources: readonly Source[],
+  text: string,
+  signal: AbortSignal,
+): AsyncGenerator<DeadLetterPage, void> {
+  let forbidden = 0
+  async function* list({ queue, ...filter }: Source): AsyncGenerator<DeadLetterRow> {
+    let after: string | undefined
+    try {
+      for (let max = Math.ceil((PAGE_ROWS + 1) / sources.length); ; max = Math.min(2 * max, LIST_MAX)) {
+        const page = await client.queue(queue).list({ ...filter, newestFirst: true, after, max, signal })
+        for (const message of page.messages) yield { queue, message }
+        after = page.next
+        if (after === undefined) return
+      }
+    } catch (error) {
+      // A user may see the counts of all queues, and the messages of only some.
+      const { code } = error as MeshError
+      if (code === 'Forbidden' ? ++forbidden === sources.length : code !== 'NotFound') throw error
+    }
+  }
+  let [rows, searched, read, bytes] = [[] as DeadLetterRow[], 0, 0, 0]
+  for await (const row of merge(sources.map(list), (a, b) => timeOf(b).getTime() - timeOf(a).getTime())) {
+    if (rows.length === PAGE_ROWS || read === MESSAGES_MAX || bytes >= BYTES_MAX) {
+      yield { rows, searched, state: 'paused' }
+      rows = []
+      read = bytes = 0
+    }
+    const { message } = row
+    const { queue, reason, error } = deathOf(message) ?? {}
+    if (contains(message, text, [message.id, message.topic, queue, reason, error])) rows = [...rows, row]
+    bytes += sizeOf(message)
+    read++
+    if (++searched % PROGRESS_MESSAGES === 0) yield { rows, searched, state: 'running' }
+  }
+  yield { rows, searched, state: 'ended' }
+}
+
+export function timeOf({ message }: DeadLetterRow): Date {
+  return deathOf(message)?.timestamp ?? message.timestamp
+}

@@ -1,0 +1,24 @@
+/** The test with which searches in the browser select messages. */
+import type { StoredMessage } from '../../client/browser.ts'
+import { decodingError, textOf, valueText } from './body-text.ts'
+
+type Searched = Pick<StoredMessage, 'key' | 'headers' | 'body' | 'raw' | 'contentType'>
+
+const decoder = new TextDecoder()
+
+/** Whether the key, a header, the body or one of `others` contains the text, ignoring case. */
+export function contains(message: Searched, text: string, others: readonly (string | undefined)[] = []): boolean {
+  const sought = text.toLowerCase()
+  const has = (each = ''): boolean => each.toLowerCase().includes(sought)
+  if (has(message.key) || others.some(has)) return true
+  if (decodingError(message) !== undefined) return false
+  if (Object.entries(message.headers).some(([name, value]) => has(`${name}: ${valueText(value)}`))) return true
+  const body = textOf(message, 0)
+  // Binary formats such as Protobuf are shown in hex, but have their strings in UTF-8.
+  return has(body) || (/^\d+ bytes: /.test(body) && has(decoder.decode(message.raw)))
+}
+
+/** The size of the body, for the limits of a search. */
+export function sizeOf(message: Searched): number {
+  return decodingError(message) === undefined ? message.raw.length : 0
+}
