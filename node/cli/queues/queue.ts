@@ -172,7 +172,7 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
   ])
   // Add new columns at the end of this table, since scripts read the existing columns by position.
   await printTable(
-    ['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED', ...(hasBlocked ? ['BLOCKED'] : [])],
+    ['QUEUE', 'READY', 'IN-FLIGHT', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED', ...(hasBlocked ? ['BLOCKED'] : [])],
     rows,
   )
 }
@@ -182,6 +182,8 @@ async function showQueue(name: string, options: QueueCommandOptions): Promise<vo
   if (options.json) return printJson(stats)
   const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo', 'policies'].includes(key))
   const rows = fields.map(([key, value]) => {
+    // Scripts find a row by the name of its JSON field.
+    if (key === 'unsettled') return [key, `${value} (in flight)`]
     if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
     return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key) + policyNote(stats.policies, key)]
   })
