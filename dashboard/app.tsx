@@ -11,6 +11,8 @@ import { Connections } from './pages/connections.tsx'
 import { DeadLetters } from './pages/dead-letters.tsx'
 import { ExchangePage } from './pages/exchange.tsx'
 import { Exchanges } from './pages/exchanges.tsx'
+import { GroupPage } from './pages/group.tsx'
+import { Groups } from './pages/groups.tsx'
 import { Limits } from './pages/limits.tsx'
 import { MessagePage } from './pages/message.tsx'
 import { Nodes } from './pages/nodes.tsx'
@@ -50,6 +52,7 @@ const pages: readonly Page[] = [
   { path: 'queues', title: 'Queues', needs: ['observe', 'read'], View: Queues, One: QueuePage },
   { path: 'dead-letters', title: 'Dead letters', needs: ['observe', 'read'], View: DeadLetters },
   { path: 'streams', title: 'Streams', needs: ['observe', 'read'], View: Streams, One: StreamPage },
+  { path: 'groups', title: 'Groups', needs: ['observe', 'read'], View: Groups, One: GroupPage },
   {
     path: 'schedules',
     title: 'Schedules',

@@ -1,5 +1,6 @@
 /** The status of a node and its cluster, as a user with the permission `observe` gets it. */
 import type { ClusterStatus } from '../client/browser.ts'
+import { SCHEDULES_WARNING } from '../wire/model/management/problems.ts'
 
 type AlwaysReported =
   | 'clusterName'
@@ -19,5 +20,7 @@ export type NodeStatus = ClusterStatus & Required<Pick<ClusterStatus, AlwaysRepo
 
 /** Undefined if the user lacks the permission `observe`: the node then reports only its identity. */
 export function statusOf(status: ClusterStatus): NodeStatus | undefined {
-  return status.members === undefined ? undefined : (status as NodeStatus)
+  if (status.members === undefined) return undefined
+  // Alarms are shown as faults of the node, on every page. The overview lists the schedules among its problems instead.
+  return { ...status, alarms: status.alarms?.filter((alarm) => !alarm.endsWith(SCHEDULES_WARNING)) } as NodeStatus
 }

@@ -6,11 +6,11 @@ import { rejectUnknown, wholeNumber } from '../base/options.ts'
 import type { QueueFigures } from '../queue/stats.ts'
 
 /** The highest `limit` of `admin.queuePage` and `admin.connections`: a node lists no more than this in one page. */
-const ROWS_MAX = 500
+export const ROWS_MAX = 500
 
 /**
  * The sort key of `queuePage`. `published`, `delivered` and `settled` are the current rates, and `age` is that of the
- * oldest message.
+ * oldest message. `failed` is `recentFailures`.
  */
 export type QueueOrder =
   | 'name'
@@ -22,6 +22,7 @@ export type QueueOrder =
   | 'delivered'
   | 'settled'
   | 'age'
+  | 'failed'
 /** The sort key of `connections`. */
 export type ConnectionOrder = 'client' | 'node' | 'consumers' | 'unsettled'
 
@@ -35,10 +36,11 @@ const queueOrders: readonly QueueOrder[] = [
   'delivered',
   'settled',
   'age',
+  'failed',
 ]
 const connectionOrders: readonly ConnectionOrder[] = ['client', 'node', 'consumers', 'unsettled']
 
-interface PageOptions {
+export interface PageOptions {
   /** Only rows whose names contain this string, ignoring case. Default: all rows. */
   readonly search?: string | undefined
   /** With `true` the highest values come first. Default `false`. */
@@ -135,9 +137,9 @@ export function historyPoint({ atMs, ...stats }: HistoryRow): HistoryPoint {
   return { at: new Date(atMs), ...stats }
 }
 
-function readPageOptions<Order extends string>(
+export function readPageOptions<Order extends string>(
   call: string,
-  options: PageOptions & { readonly sort?: Order },
+  options: PageOptions & { readonly sort?: Order | undefined },
   orders: readonly Order[],
 ): PageQuery {
   rejectUnknown(call, options, ['search', 'sort', 'descending', 'offset', 'limit', 'signal'])

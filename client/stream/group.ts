@@ -84,7 +84,7 @@ export class Group<T = Body, Given = T> extends Queue<T, Given> {
     rejectUnknown('seek', options, ['dryRun', 'signal'])
     checkQueueName(this.name)
     const dryRun = flag('dryRun', options.dryRun, false)
-    const start = await this.#resolve(to, options.signal)
+    const start = await resolveStart(this.#calls, this.#session, to, options.signal)
     const command = { type: 'seekGroup', queue: this.name, dryRun, ...start } as const
     return (await this.#calls.command(command, options.signal)) as unknown as SeekResult
   }
@@ -141,21 +141,27 @@ export class Group<T = Body, Given = T> extends Queue<T, Given> {
   async #resolveForNew(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
     startOf(from)
     try {
-      return await this.#resolve(from, signal)
+      return await resolveStart(this.#calls, this.#session, from, signal)
     } catch (error) {
       const stats = await this.stats({ consistent: true, signal }).catch(() => undefined)
       if (stats?.group === undefined) throw error
       return {}
     }
   }
+}
 
-  async #resolve(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
-    const start = startOf(from)
-    if (start.kind === 'first' || start.kind === 'new') return { start: start.kind }
-    const query = { consistent: true, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
-    const info: StreamInfo = await this.#calls.info(query, signal)
-    const { identity } = info
-    const offsets = startOffsets(info, start, this.#session.settles.idPrefix + identity)
-    return { start: offsets, identity, orLater: start.kind === 'time' || start.kind === 'last' }
-  }
+/** Converts a position to the form that commands take, which has offsets in place of a time. */
+export async function resolveStart(
+  calls: StreamCalls,
+  session: Session,
+  from: ReadFrom,
+  signal: AbortSignal | undefined,
+): Promise<GroupStart> {
+  const start = startOf(from)
+  if (start.kind === 'first' || start.kind === 'new') return { start: start.kind }
+  const query = { consistent: true, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
+  const info: StreamInfo = await calls.info(query, signal)
+  const { identity } = info
+  const offsets = startOffsets(info, start, session.settles.idPrefix + identity)
+  return { start: offsets, identity, orLater: start.kind === 'time' || start.kind === 'last' }
 }

@@ -1,4 +1,4 @@
-/** The throughput and the backlog of the cluster, or the first steps if it has no queues yet. */
+/** The problems, the throughput and the backlog of the cluster, or the first steps if it has no queues yet. */
 import { count, duration } from '../format.ts'
 import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
@@ -7,6 +7,7 @@ import { type Column, Table } from '../parts/list.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
+import { ProblemsNow } from '../problems/problems-now.tsx'
 import { DeclareQueue } from '../queues/declare-queue.tsx'
 import { DEFAULT_DEAD_LETTERS } from '../queues/settings.tsx'
 import { linkTo } from '../route.ts'
@@ -23,7 +24,7 @@ const columns: readonly Column[] = [
   { label: 'Oldest', isNumber: true },
 ]
 
-export function Overview({ status }: PageProps) {
+export function Overview({ route, status }: PageProps) {
   const { admin } = useClient()
   const { value: history = [], error } = usePoll(() => admin.history(), 3 * SECOND)
   const { value: page, error: unlisted } = usePoll(
@@ -39,6 +40,7 @@ export function Overview({ status }: PageProps) {
         <p class="buttons">{isEmpty === false && <PublishOnTopic />}</p>
       </div>
       <Failure error={error ?? unlisted} />
+      <ProblemsNow route={route} />
       {isEmpty && <FirstSteps />}
       <Stats
         stats={[

@@ -21,16 +21,23 @@ const sorts = [
   'settled',
   'consumers',
   'age',
+  'failed',
 ] as const
 
 const columns: readonly Column[] = [
   { label: 'Queue', sort: 'name' },
   { label: 'Ready', sort: 'ready', isNumber: true, title: 'Messages that wait for a consumer' },
-  { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered and not settled yet' },
+  { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered and not acknowledged yet' },
   { label: 'Delayed', sort: 'delayed', isNumber: true, isMinor: true },
   { label: 'In/s', sort: 'published', isNumber: true, isMinor: true, title: 'Published per second' },
   { label: 'Out/s', sort: 'delivered', isNumber: true, isMinor: true, title: 'Delivered per second' },
   { label: 'Settled/s', sort: 'settled', isNumber: true, isMinor: true, title: 'Acknowledged or rejected per second' },
+  {
+    label: 'Failed/min',
+    sort: 'failed',
+    isNumber: true,
+    title: 'Deliveries of the last minute that ended without an acknowledgement',
+  },
   { label: 'Consumers', sort: 'consumers', isNumber: true, isMinor: true },
   { label: 'Oldest', sort: 'age', isNumber: true, title: 'Age of the oldest ready message' },
 ]
@@ -68,7 +75,7 @@ export function Queues({ route }: PageProps) {
 }
 
 function Row({ queue }: { readonly queue: QueueRow }) {
-  const { rates } = queue
+  const { rates, recentFailures } = queue
   return (
     <tr>
       <td class="name">
@@ -76,6 +83,9 @@ function Row({ queue }: { readonly queue: QueueRow }) {
       </td>
       <td class="number">{count(queue.ready)}</td>
       <td class="number">{count(queue.unsettled)}</td>
+      <td class={recentFailures ? 'number bad' : 'number'}>
+        {recentFailures === undefined ? '–' : count(recentFailures)}
+      </td>
       <td class="number minor">{count(queue.delayed)}</td>
       <td class="number minor">{rate(rates?.published)}</td>
       <td class="number minor">{rate(rates?.delivered)}</td>

@@ -4,6 +4,7 @@
 
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
+import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import { messageCount } from '../../wire/model/stream.ts'
 import type {
@@ -173,7 +174,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       )
     }
     const troubled = replica.ready ? this.#scheduleProblems().length : 0
-    if (troubled > 0) warnings.push(`${troubled} of the schedules cannot run as they should: see meshmq schedule ls`)
+    if (troubled > 0) warnings.push(`${troubled} ${SCHEDULES_WARNING}`)
     return warnings
   }
 

@@ -95,6 +95,11 @@ export function readQuery(frame: Uint8Array): Query {
     ...(fields.isRepeated === true && { isRepeated: true }),
     // The fields of a schedule's `rule` are checked by the query `nextRuns`, which answers with a Validation error.
     ...(typeof rule === 'object' && rule !== null && { rule }),
+    ...(typeof fields.group === 'string' && { group: fields.group }),
+    ...(typeof fields.kind === 'string' && { kind: fields.kind }),
+    ...(isCount(fields.stalledMs) && { stalledMs: fields.stalledMs }),
+    // The query `seekPlan` checks the fields of `seek`.
+    ...(typeof fields.seek === 'object' && fields.seek !== null && { seek: fields.seek }),
     ...(typeof timeMs === 'number' && { timeMs }),
     ...(typeof fields.key === 'string' && { key: fields.key }),
     ...(what === 'readStream' && { cursor: readCursor(cursor) }),

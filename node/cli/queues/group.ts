@@ -1,8 +1,9 @@
 /** `meshmq group`: creates the groups of streams, shows their lag, and moves their cursors. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Client, ConsumerGroupStats, GroupStats, QueueStats, StreamStats } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { GROUP_KINDS, type GroupKind } from '../../../wire/model/management/groups.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
@@ -40,6 +41,7 @@ export function addGroupCommands(program: Command): void {
     named('seek', 'make a group continue elsewhere'),
     'begin at the oldest message, the last, or the next',
   )
+    .addOption(new Option('--kind <kind>', 'needed if groups of several kinds have this name').choices(GROUP_KINDS))
     .option('--dry-run', 'only show how the lag would change')
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--json', 'print a JSON object')
@@ -49,7 +51,7 @@ export function addGroupCommands(program: Command): void {
     'after',
     `
 A group is a queue named STREAM.GROUP, so 'meshmq queue' pauses, changes and deletes it.
-'ls' and 'lag' also show the consumer groups of clients of Kafka and Redis, which their own tools change.
+'ls', 'lag' and 'seek' also work for the groups of Kafka and Redis. Stop a Kafka group's consumers before a seek.
 
 Examples:
   $ meshmq group declare orders fraud
@@ -106,7 +108,7 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
   for (const { stream, group, lag, lagMs, unsettled = '-', missed = '-', consumers } of consumerGroups) {
     rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, ''])
   }
-  await printTable(['STREAM', 'GROUP', 'LAG', 'SECONDS', 'UNSETTLED', 'MISSED', 'CONSUMERS', 'MATCH'], rows)
+  await printTable(['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH'], rows)
 }
 
 function declareGroup(
@@ -136,7 +138,13 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
   const row = rowOf(stats)
   if (options.json) return printJson(row)
   const { lag, lagMs, unsettled, missed, isBlocked, offsets } = row
-  const fields = { lag, seconds: Math.floor(lagMs / 1000), unsettled, missed, blocked: isBlocked ? 'yes' : 'no' }
+  const fields = {
+    lag,
+    seconds: Math.floor(lagMs / 1000),
+    'in flight': unsettled,
+    missed,
+    blocked: isBlocked ? 'yes' : 'no',
+  }
   await printTable(['GROUP', stats.queue], Object.entries(fields), ['GROUP'])
   await printOffsets(
     offsets.map((offset, partition) => ({ partition, offset })),
@@ -167,17 +175,21 @@ async function printOffsets(
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
 
-async function seekGroup(stream: string, name: string, options: Flags & StartOptions): Promise<void> {
+async function seekGroup(
+  stream: string,
+  name: string,
+  options: Flags & StartOptions & { readonly kind?: GroupKind },
+): Promise<void> {
   const to = startOf(options)
   if (to === undefined) throw new MeshError('Validation', 'a seek needs --from, --offset, --time or --after')
   const { dryRun = false, json, yes } = options
   const result = await withClient(options, async (client) => {
-    const group = client.stream(stream).group(name)
+    const group = { stream, group: name, kind: options.kind }
     if (!dryRun && !yes && process.stdin.isTTY) {
-      const { before, after } = await group.seek(to, { dryRun: true })
-      await confirm(`Change the lag of '${group.name}' from ${before} to ${after} messages?`)
+      const { before, after } = await client.admin.seekGroup(group, to, { dryRun: true })
+      await confirm(`Change the lag of the group '${name}' of '${stream}' from ${before} to ${after} messages?`)
     }
-    return await group.seek(to, { dryRun })
+    return await client.admin.seekGroup(group, to, { dryRun })
   })
   if (json) return printJson(result)
   await printLine(

@@ -8,6 +8,7 @@ import { inSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueStatsWithoutBindings, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import { EntryTimes } from './entry-times.ts'
+import type { Progress } from './health/progress.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
 import { TopK } from './top-k.ts'
 
@@ -57,6 +58,7 @@ export class Listings {
     published: ({ id }) => this.#rateHistory.ratesOf(id)?.published ?? 0,
     delivered: ({ id }) => this.#rateHistory.ratesOf(id)?.delivered ?? 0,
     settled: ({ id }) => this.#rateHistory.ratesOf(id)?.settled ?? 0,
+    failed: ({ id }) => this.progress.failuresOf(id)?.failed ?? 0,
     // A message with a lower log index is older. Queues without messages count as the youngest.
     age: ({ oldest }) => (oldest === undefined ? Number.NEGATIVE_INFINITY : -oldest.index),
   }
@@ -74,6 +76,10 @@ export class Listings {
 
   stop(): void {
     this.#rateHistory.stop()
+  }
+
+  get progress(): Progress {
+    return this.#rateHistory.progress
   }
 
   /** The message rates of each queue, and the history of the cluster's rates. */
@@ -185,7 +191,7 @@ export class Listings {
       const oldestAgeMs = ages[i]
       rows.push({
         ...stats,
-        ...(rates !== undefined && { rates }),
+        ...(rates !== undefined && { rates, recentFailures: this.progress.failuresOf(id)?.failed ?? 0 }),
         ...(oldestAgeMs !== undefined && { oldestAgeMs }),
       })
     })
@@ -217,19 +223,19 @@ function* attachedSessions(machine: Machine): Iterable<SessionInfo> {
   for (const { node, bootId } of machine.sessions.boots()) yield* machine.sessions.attachedTo(node, bootId)
 }
 
-function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
+export function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
   if (Object.hasOwn(keys, sort)) return keys[sort]!
   throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
 }
 
 /** Returns a test of whether a name contains the string `search`, ignoring case. */
-function searching(search = ''): (name: string) => boolean {
+export function searching(search = ''): (name: string) => boolean {
   if (search === '') return () => true
   const wanted = search.toLowerCase()
   return (name) => name.toLowerCase().includes(wanted)
 }
 
-function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
+export function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
   return Math.min(max, ROWS_MAX)
 }
 
@@ -237,7 +243,7 @@ function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
  * Creates the heap that selects the query's page of a listing. Rows are ordered by their sort keys, which `descending`
  * reverses. Ties are in name order (`isBefore`), which is reversed only if the listing is sorted by a name.
  */
-function topKOf<T>(query: Query, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
+export function topKOf<T>(query: Query, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
   const { sort, descending = false, offset = 0 } = query
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'
   return new TopK(offset, pageSizeOf(query), (a, b) => {

@@ -4,10 +4,11 @@
  */
 import type { Clock } from '../../../raft/index.ts'
 import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
-import { inSlices } from '../../base/time-slice.ts'
+import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView } from '../../machine/index.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Traffic } from '../traffic.ts'
+import { Progress } from './health/progress.ts'
 import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
 import { QueueHistories } from './queue-histories.ts'
 
@@ -28,11 +29,14 @@ interface Sample {
   readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
   /** The ids of all queues, in the order in which the machine lists them. */
   readonly ids: readonly number[]
-  /** Three counters for each queue in `ids`: published, delivered and settled. */
+  /** For each queue in `ids`: published, delivered, settled, ended deliveries, and dead letters. */
   readonly counters: readonly number[]
 }
 
+const COUNTERS = 5
+
 export class RateHistory {
+  readonly progress: Progress
   readonly #options: RateHistoryOptions
   readonly #rows: HistoryRow[] = []
   readonly #queues = new QueueHistories()
@@ -46,6 +50,7 @@ export class RateHistory {
 
   constructor(options: RateHistoryOptions) {
     this.#options = options
+    this.progress = new Progress(options.clock)
     this.#sampleIn(SAMPLE_MS)
   }
 
@@ -114,12 +119,13 @@ export class RateHistory {
       this.#isIdle = true
       this.#cancel()
     } else {
-      const { sample, rates } = await takeSample(machine, this.#options, last)
+      const { sample, rates } = await takeSample(machine, this.#options, last, this.progress)
       this.#last = sample
       this.#rates = rates
     }
     if (last !== undefined) this.#keep(last, this.#last, machine)
     if (!isSame) await inSlices(clock, machine.queues.all(), (queue) => this.#offer(queue))
+    if (!isSame) await runInTimeSlices(clock, this.progress.sample(machine))
     this.#isSampling = false
   }
 
@@ -149,7 +155,12 @@ export class RateHistory {
 
 const zeroRates: QueueRates = { published: 0, delivered: 0, settled: 0 }
 
-async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptions, last: Sample | undefined) {
+async function takeSample(
+  machine: Machine,
+  { clock, traffic }: RateHistoryOptions,
+  last: Sample | undefined,
+  progress: Progress,
+) {
   const atMs = clock.now()
   const { appliedIndex } = machine
   const totals = countersOf(machine, traffic)
@@ -160,9 +171,10 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
   const waiting = { ready: 0, unsettled: 0, delayed: 0 }
   let row = 0
   await inSlices(clock, machine.queues.all(), (queue) => {
-    const { id, published, delivered, settled } = queue
+    const { id, published, delivered, settled, deadLettered } = queue
+    const ended = delivered - queue.unsettled
     ids.push(id)
-    counters.push(published, delivered, settled)
+    counters.push(published, delivered, settled, ended, deadLettered)
     waiting.ready += queue.ready
     waiting.unsettled += queue.unsettled
     waiting.delayed += queue.delayed
@@ -170,12 +182,13 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
     // Find this queue in the previous sample by scanning forward. Both samples list the queues in the same order,
     // except for deleted queues and for new ones at the end.
     while (row < last.ids.length && last.ids[row] !== id) row++
+    const [wasPublished = 0, wasDelivered = 0, wasSettled = 0, wasEnded = 0, wasDead = 0] = last.counters.slice(
+      COUNTERS * row,
+      COUNTERS * (row + 1),
+    )
+    const acknowledged = Math.max(0, settled - wasSettled - (deadLettered - wasDead))
+    if (ended > wasEnded) progress.countDeliveries(id, ended - wasEnded, Math.max(0, ended - wasEnded - acknowledged))
     if (row === last.ids.length) return
-    const [wasPublished, wasDelivered, wasSettled] = last.counters.slice(3 * row, 3 * row + 3) as [
-      number,
-      number,
-      number,
-    ]
     if (published === wasPublished && delivered === wasDelivered && settled === wasSettled) return
     rates?.set(id, {
       published: perSecond(published - wasPublished, seconds),

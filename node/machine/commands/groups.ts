@@ -107,7 +107,11 @@ function capacityRejection({ groups }: State, stream: Stream): Rejection | undef
  * Resolves a group's `start` ('first', 'new' or a list) to an offset for each partition. A list is accepted only with
  * the stream's `identity`, since it may come from a deleted stream with the same name.
  */
-function offsetsOf(state: State, stream: Stream, { start = 'first', identity, orLater }: Fields): number[] | Rejection {
+export function offsetsOf(
+  state: Pick<State, 'walked'>,
+  stream: Stream,
+  { start = 'first', identity, orLater }: Fields,
+): number[] | Rejection {
   const { name, partitions } = stream
   state.walked += partitions.length
   // 'new' begins at the stable offset, since the messages of an open transaction are new when it commits.

@@ -17,8 +17,8 @@ export function kafkaLags(state: State): GroupLags {
   }
 }
 
-function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
-  const committed = group.offsets.get(stream.name)!
+export function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
+  const committed = group.offsets.get(stream.name) ?? []
   const offsets: { partition: number; offset: number }[] = []
   let oldestMs = Number.POSITIVE_INFINITY
   let [missed, read] = [0, 0]

@@ -24,7 +24,10 @@ export function redisLags({ streams }: State): GroupLags {
   }
 }
 
-function statsOf({ name, offset, consumers, pending, progress }: RedisGroup, stream: Stream): ConsumerGroupStats {
+export function statsOf(
+  { name, offset, consumers, pending, progress }: RedisGroup,
+  stream: Stream,
+): ConsumerGroupStats {
   const partition = stream.partitions[0]!
   const from = Math.max(partition.first, offset ?? partition.next)
   const lag = partition.countFrom(from)

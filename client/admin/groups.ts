@@ -1,0 +1,156 @@
+/** Lists, describes and moves the groups of the SDK, of Kafka and of Redis. Each kind moves by its own command (ADR 56). */
+import { MeshError } from '../../wire/errors.ts'
+import { encodePipeline } from '../../wire/frames/pipeline.ts'
+import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import {
+  GROUP_KINDS,
+  GROUP_ORDERS,
+  type GroupDetails,
+  type GroupKind,
+  type GroupPage,
+  IN_FLIGHT_LISTED_MAX,
+  type SeekPlan,
+} from '../../wire/model/management/groups.ts'
+import { checkStreamName, checkText } from '../../wire/model/name-checks.ts'
+import type { GroupStart } from '../../wire/model/stream.ts'
+import { ID_MAX, idText, readId } from '../../wire/redis/entry-id.ts'
+import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
+import { optionalQuery } from '../request/optional-query.ts'
+import type { Session } from '../session.ts'
+import { Group, resolveStart, type SeekOptions, type SeekResult } from '../stream/group.ts'
+import type { ReadFrom } from '../stream/read-options.ts'
+import { StreamCalls } from '../stream/stream-calls.ts'
+import { type PageOptions, readPageOptions } from './listings.ts'
+
+/** Names a group of any kind. A row of `admin.groups` will do. */
+export interface GroupName {
+  /** The name of the stream. */
+  readonly stream: string
+  /** The name of the group. */
+  readonly group: string
+  /** Needed only if groups of several kinds have this name. Default: the SDK's group, or else the only one. */
+  readonly kind?: GroupKind | undefined
+}
+
+/** Options of `admin.groups`. `search` matches the names of groups and of their streams. */
+export interface GroupPageOptions extends PageOptions {
+  /** Only the groups of this stream. Default: all. */
+  readonly stream?: string | undefined
+  /** The sort key. Default `name`. */
+  readonly sort?: 'name' | 'lag' | 'inFlight' | 'members' | 'stalled' | undefined
+}
+
+export class Groups {
+  readonly #session: Session
+  readonly #settings: Settings
+
+  constructor(session: Session, settings: Settings) {
+    this.#session = session
+    this.#settings = settings
+  }
+
+  async page({ stream: name, ...options }: GroupPageOptions = {}): Promise<GroupPage> {
+    if (name !== undefined) checkStreamName(name)
+    const query = { ...readPageOptions('groups', options, GROUP_ORDERS), ...defined({ name }) }
+    return (await optionalQuery(this.#session.requests, 'groupPage', query, options.signal)) as GroupPage
+  }
+
+  async details(name: GroupName, options: StatsOptions = {}): Promise<GroupDetails> {
+    rejectUnknown('group', options, STATS_OPTIONS)
+    const { signal } = options
+    const details = await this.#describe(name, flag('consistent', options.consistent, false), signal)
+    if (details.kind !== 'sdk' || details.inFlight === 0) return details
+    const held = await this.#handleOf(name).inFlight({ max: IN_FLIGHT_LISTED_MAX, signal })
+    const deliveries = held.map(({ id, consumer, attempt, since }) => {
+      return { id, member: String(consumer), attempt, ...(since && { sinceMs: since.getTime() }) }
+    })
+    return { ...details, deliveries }
+  }
+
+  async seek(name: GroupName, to: ReadFrom, options: SeekOptions = {}): Promise<SeekResult> {
+    rejectUnknown('seekGroup', options, ['dryRun', 'signal'])
+    const [query, dryRun, { signal }] = [queryOf(name), flag('dryRun', options.dryRun, false), options]
+    const kind = name.kind ?? (await this.#kindOf(name, signal))
+    if (kind === 'sdk') return await this.#handleOf(name).seek(to, options)
+    const { requests, publisher } = this.#session
+    const planFor = async (seek: GroupStart) =>
+      (await optionalQuery(requests, 'seekPlan', { ...query, kind, seek, consistent: true }, signal)) as SeekPlan
+    const calls = new StreamCalls(name.stream, this.#session, this.#settings)
+    const plan = await planFor(await resolveStart(calls, this.#session, to, signal))
+    const result = { before: plan.before, after: plan.after }
+    if (dryRun) return result
+    if (kind === 'kafka') await commitOffsets(calls, name, plan, signal)
+    else {
+      await publisher.sendBatch(setIdFrame(name, plan), this.#settings.publishTimeoutMs, 'pipeline')
+      // A client gets no result of a pipeline. A second plan fails if the group or the permission has gone meanwhile.
+      const { streamId } = await planFor({ start: 'first' }).catch((cause: MeshError) => {
+        throw unconfirmed(cause)
+      })
+      if (streamId !== plan.streamId) throw unconfirmed(new MeshError('Precondition', 'the stream was created again'))
+    }
+    return result
+  }
+
+  async #kindOf(name: GroupName, signal: AbortSignal | undefined): Promise<GroupKind> {
+    try {
+      return (await this.#describe(name, true, signal)).kind
+    } catch (error) {
+      // A node of an older release can still move the SDK's groups.
+      if ((error as MeshError).code === 'Unsupported') return 'sdk'
+      throw error
+    }
+  }
+
+  async #describe(name: GroupName, consistent: boolean, signal: AbortSignal | undefined): Promise<GroupDetails> {
+    const query = { ...queryOf(name), consistent }
+    return (await optionalQuery(this.#session.requests, 'group', query, signal)) as GroupDetails
+  }
+
+  #handleOf({ stream, group }: GroupName): Group {
+    return new Group(stream, group, this.#session, this.#settings)
+  }
+}
+
+function queryOf(name: GroupName): Pick<Query, 'name' | 'group' | 'kind'> {
+  if (typeof name?.group !== 'string') throw new MeshError('Validation', 'a group is named by { stream, group }')
+  const { stream, group, kind } = name
+  checkStreamName(stream)
+  if (kind !== undefined && !GROUP_KINDS.includes(kind)) {
+    throw new MeshError('Validation', `kind must be one of ${GROUP_KINDS.join(', ')}`)
+  }
+  return { name: stream, group: checkText('group', group), ...defined({ kind }) }
+}
+
+async function commitOffsets(
+  calls: StreamCalls,
+  { stream, group }: GroupName,
+  { offsets: numbers, retentionMs }: SeekPlan,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const offsets = numbers.map((offset, partition) => ({ stream, partition, offset, metadata: '' }))
+  try {
+    await calls.command({ type: 'commitOffsets', group, member: '', generation: -1, offsets, retentionMs }, signal)
+  } catch (cause) {
+    if ((cause as MeshError).code !== 'UnknownMember') throw cause
+    throw new MeshError('Precondition', `a member has joined the Kafka group '${group}'; stop it first`, { cause })
+  }
+}
+
+/** Builds XGROUP SETID. It always has the offset for its id, since the entry may be sealed before it is applied. */
+function setIdFrame({ stream, group }: GroupName, { lastId, offsets, streamId }: SeekPlan): PublishFrameBuilder {
+  const operations = [{ type: 'moveGroup', name: stream, group, after: lastId }] as const
+  const next = readId(lastId!) + 1n
+  const sealed = next > ID_MAX ? [] : [{ streamId, offsets: [[idText(next), offsets[0]!] as const], runs: [] }]
+  const builder = new PublishFrameBuilder(encodePipeline([{ operations, sealed }]))
+  builder.add('', new Uint8Array(0))
+  return builder
+}
+
+function unconfirmed(cause: MeshError): MeshError {
+  return new MeshError(cause.code, `the seek was sent, and may or may not have moved the group: ${cause.message}`, {
+    outcome: 'unknown',
+    cause,
+  })
+}

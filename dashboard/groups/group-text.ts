@@ -1,0 +1,56 @@
+/** The link to a group, and the words for its state. */
+import type { GroupKind, GroupName, GroupSummary } from '../../client/browser.ts'
+import { STALLED_MS } from '../../wire/model/management/problems.ts'
+import { count, counted, duration } from '../format.ts'
+import type { Badge } from '../parts/badge-list.tsx'
+import { linkTo } from '../route.ts'
+
+export const kindNames: Readonly<Record<GroupKind, string>> = { sdk: 'SDK', kafka: 'Kafka', redis: 'Redis' }
+
+const conditions: Readonly<Record<NonNullable<GroupSummary['condition']>, Badge>> = {
+  paused: { text: 'paused', title: 'It is paused.', isWarning: true },
+  blocked: {
+    text: 'blocked by keys or retries',
+    title: 'It is at its length limit, and all its fetched messages wait for a key or a retry.',
+    isWarning: true,
+  },
+  rebalancing: { text: 'rebalancing', title: 'Its partitions are being assigned to its members.' },
+}
+
+export function groupLink({ group, stream, kind }: GroupName): string {
+  return linkTo('groups', group, { stream, kind })
+}
+
+export function isStalled({ stalledMs = 0 }: Pick<GroupSummary, 'stalledMs'>): boolean {
+  return stalledMs >= STALLED_MS
+}
+
+export function stallText({ kind, lag, inFlight, members, condition, stalledMs }: GroupSummary): string {
+  const backlog = `${counted(lag, 'message')} behind${inFlight ? `, ${count(inFlight)} in flight` : ''}`
+  const symptom = kind === 'kafka' ? 'at least one partition has not advanced' : 'none acknowledged'
+  const cause = condition
+    ? conditions[condition].title
+    : `It has ${members ? counted(members, 'member') : 'no members'}.`
+  return `${backlog}, and ${symptom} for ${duration(stalledMs)}. ${cause}`
+}
+
+export function badgesOf(group: GroupSummary): Badge[] {
+  const { kind, condition, missed, stalledMs } = group
+  const badges: Badge[] = [{ text: `${kindNames[kind]} group`, title: `Its members are ${kindNames[kind]} clients.` }]
+  if (condition !== undefined) badges.push(conditions[condition])
+  if (isStalled(group))
+    badges.push({ text: `stalled for ${duration(stalledMs)}`, title: stallText(group), isWarning: true })
+  if (missed > 0) {
+    const title = 'They were removed from the stream before the group read them.'
+    badges.push({ text: `missed ${counted(missed, 'message')}`, title, isWarning: true })
+  }
+  return badges
+}
+
+export function dateOf(ms: number | undefined): Date | undefined {
+  return ms === undefined ? undefined : new Date(ms)
+}
+
+export function countOrDash(value: number | undefined): string {
+  return value === undefined ? '–' : count(value)
+}

@@ -1,0 +1,62 @@
+/** One group of any kind in one stream: its lag by partition, its members, its messages in flight, and the seek. */
+import type { GroupKind } from '../../client/browser.ts'
+import { count, duration } from '../format.ts'
+import { Deliveries, Members, Partitions } from '../groups/group-tables.tsx'
+import { badgesOf, countOrDash, isStalled, stallText } from '../groups/group-text.ts'
+import { Seek } from '../groups/seek.tsx'
+import { isNotFound } from '../not-found.ts'
+import type { PageProps } from '../page.ts'
+import { BadgeList } from '../parts/badge-list.tsx'
+import { Failure, Nothing } from '../parts/notice.tsx'
+import { Stats } from '../parts/stats.tsx'
+import { SECOND, usePoll } from '../poll.ts'
+import { linkTo } from '../route.ts'
+import { useClient } from '../session.ts'
+
+export function GroupPage({ route }: PageProps) {
+  const { admin } = useClient()
+  const stream = route.params.get('stream') ?? ''
+  const kind = (route.params.get('kind') ?? undefined) as GroupKind | undefined
+  const load = () => admin.group({ stream, group: route.name!, kind })
+  const { value, error, refresh } = usePoll(load, 2 * SECOND, `${kind} ${stream}`)
+  // After a change of the URL, the last answer may be about another group with the same name.
+  const isCurrent = value?.stream === stream && value.kind === (kind ?? value.kind) && !isNotFound(error)
+  const group = isCurrent ? value : undefined
+  return (
+    <>
+      <div class="title">
+        <h1>{route.name}</h1>
+        {group && <BadgeList badges={badgesOf(group)} />}
+        <p class="buttons">{group && <Seek group={group} refresh={refresh} />}</p>
+      </div>
+      {isNotFound(error) ? <Nothing>There is no such group.</Nothing> : <Failure error={error} />}
+      {group && (
+        <>
+          {isStalled(group) && <p class="notice bad">{stallText(group)}</p>}
+          <p class="name">
+            The group reads the stream <a href={linkTo('streams', stream)}>{stream}</a>.{' '}
+            {group.kind === 'sdk' && (
+              <>
+                Its retries, dead letters and settings are in{' '}
+                <a href={linkTo('queues', `${stream}.${group.group}`)}>its queue</a>.
+              </>
+            )}
+          </p>
+          <Stats
+            stats={[
+              { label: 'Lag', value: count(group.lag) },
+              { label: 'In flight', value: countOrDash(group.inFlight) },
+              { label: 'Oldest', value: duration(group.oldestMs && Math.max(0, Date.now() - group.oldestMs)) },
+              { label: 'No progress for', value: duration(group.stalledMs) },
+              { label: 'Members', value: count(group.members) },
+              { label: 'Missed', value: count(group.missed) },
+            ]}
+          />
+          <Partitions group={group} route={route} />
+          <Members group={group} />
+          {group.kind !== 'kafka' && <Deliveries group={group} />}
+        </>
+      )}
+    </>
+  )
+}

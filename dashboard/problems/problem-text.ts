@@ -1,0 +1,85 @@
+/** Describes each problem in a sentence, and finds the page on which it can be solved. */
+import type { NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import { bytes, count, counted, duration } from '../format.ts'
+import { groupLink, kindNames, stallText } from '../groups/group-text.ts'
+import type { May } from '../permissions.ts'
+import { linkTo } from '../route.ts'
+
+export interface ProblemText {
+  readonly badge: string
+  /** The problem may well be intended, or harms no stored message yet. */
+  readonly isMild?: boolean
+  readonly name: string
+  /** Undefined if the user may not open the page. */
+  readonly href: string | undefined
+  readonly text: string
+}
+
+export function describeProblems(problems: Problems, may: May): ProblemText[] {
+  return [
+    ...problems.stalledGroups.rows.map((group) => ({
+      badge: group.condition === 'paused' ? 'paused group' : 'stalled group',
+      isMild: group.condition === 'paused',
+      name: group.group,
+      href: groupLink(group),
+      text: `${kindNames[group.kind]} group of ${group.stream}. ${stallText(group)}`,
+    })),
+    ...problems.stalledQueues.rows.map((row) => ({
+      badge: row.paused ? 'paused queue' : 'stalled queue',
+      isMild: row.paused,
+      name: row.queue,
+      href: linkTo('queues', row.queue),
+      text: `${counted(row.ready, 'message')} ready, and none acknowledged for ${duration(row.stalledMs)}. ${causeOf(row)}`,
+    })),
+    ...problems.failingQueues.rows.map(({ queue, failed, deliveries }) => ({
+      badge: 'failing queue',
+      name: queue,
+      href: linkTo('queues', queue),
+      text: `${count(failed)} of the last ${count(deliveries)} deliveries (${percent(failed, deliveries)}) ended without an acknowledgement.`,
+    })),
+    ...problems.limits.rows.map((row) => limitText(row, may)),
+    ...problems.schedules.rows.map(({ schedule, message }) => ({
+      badge: 'schedule not run',
+      isMild: true,
+      name: schedule,
+      href: linkTo('schedules', schedule),
+      text: `It cannot run as planned: ${message}.`,
+    })),
+  ]
+}
+
+/** Counts the problems that have no row, such as `3 stalled queues, 1 limit`. Empty if there are none. */
+export function omittedText(problems: Problems): string {
+  const lists: Record<string, ProblemList<unknown>> = {
+    'stalled group': problems.stalledGroups,
+    'stalled queue': problems.stalledQueues,
+    'failing queue': problems.failingQueues,
+    limit: problems.limits,
+    schedule: problems.schedules,
+  }
+  return Object.entries(lists)
+    .flatMap(([noun, { total, rows }]) => (total > rows.length ? counted(total - rows.length, noun) : []))
+    .join(', ')
+}
+
+function causeOf({ paused, consumers, inFlight }: StalledQueue): string {
+  if (paused) return 'It is paused.'
+  if (consumers + inFlight === 0) return 'It has no consumers.'
+  return `It has ${counted(consumers, 'consumer')}, and ${count(inFlight)} in flight.`
+}
+
+function limitText({ scope, subject, name, used, limit }: NearLimit, may: May): ProblemText {
+  const format = /bytes/i.test(name) ? bytes : name.endsWith('Ms') ? duration : count
+  const href = scope === 'cluster' ? linkTo('limits') : linkTo(`${scope}s`, subject)
+  return {
+    badge: used < limit ? 'near a limit' : 'limit reached',
+    isMild: used < limit,
+    name: subject || name,
+    href: scope === 'user' && !may('admin') ? undefined : href,
+    text: `The ${scope} uses ${percent(used, limit)} of its limit ‘${name}’: ${format(used)} of ${format(limit)}.`,
+  }
+}
+
+function percent(part: number, whole: number): string {
+  return `${Math.floor((100 * part) / whole)} %`
+}

@@ -1,0 +1,117 @@
+/** Answers the queries about groups of all kinds: `groupPage`, `group` and `seekPlan`. */
+import { MeshError } from '../../../../wire/errors.ts'
+import type { Query } from '../../../../wire/frames/session.ts'
+import {
+  GROUP_KINDS,
+  type GROUP_ORDERS,
+  type GroupDetails,
+  type GroupKind,
+  type GroupPage,
+  type GroupSummary,
+  type SeekPlan,
+} from '../../../../wire/model/management/groups.ts'
+import { idText } from '../../../../wire/redis/entry-id.ts'
+import { type GroupView, idAt, type Machine, type StreamSegment } from '../../../machine/index.ts'
+import { keyFor, searching, topKOf } from '../listings.ts'
+import type { PartitionReader } from '../partition-reader.ts'
+import type { QueryPermissions } from '../permissions.ts'
+import { longest, type Progress } from './progress.ts'
+
+const sortKeys: Record<(typeof GROUP_ORDERS)[number], (row: GroupSummary) => number> = {
+  name: () => 0,
+  lag: ({ lag }) => lag,
+  inFlight: ({ inFlight = 0 }) => inFlight,
+  members: ({ members }) => members,
+  stalled: ({ stalledMs = -1 }) => stalledMs,
+}
+
+interface Source {
+  readonly machine: Machine
+  readonly partitions: PartitionReader
+}
+
+export class GroupQueries {
+  readonly #source: Source
+  readonly #progress: Progress
+
+  constructor(source: Source, progress: Progress) {
+    this.#source = source
+    this.#progress = progress
+  }
+
+  /** Yields after each group. */
+  *page(query: Query, permissions: QueryPermissions): Generator<undefined, GroupPage> {
+    const [keyOf, fits] = [keyFor(sortKeys, query.sort ?? 'name'), searching(query.search)]
+    const selection = topKOf(query, isBefore)
+    for (const view of this.#source.machine.health.groups()) {
+      const [{ kind, name }, stream] = [view, view.stream.name]
+      if ((query.name || stream) === stream && fits(`${stream}.${name}`) && sees(permissions, kind, stream, name)) {
+        const row = withStall(view.summary(), longest(this.#progress.ofGroup(view)))
+        selection.offer({ row, key: keyOf(row) })
+      }
+      yield
+    }
+    return { total: selection.total, groups: selection.take().map(({ row }) => row) }
+  }
+
+  details(query: Query, permissions: QueryPermissions): GroupDetails {
+    const view = this.#find(query, permissions)
+    const times = this.#progress.ofGroup(view)
+    const details = { ...withStall(view.summary(), longest(times)), ...view.details() }
+    if (view.kind !== 'kafka') return details
+    return { ...details, partitions: details.partitions.map((row) => withStall(row, times[row.partition])) }
+  }
+
+  async planSeek(query: Query, permissions: QueryPermissions, session: number): Promise<SeekPlan> {
+    const { health } = this.#source.machine
+    const view = this.#find(query, permissions)
+    const plan = health.planSeek(session, view, query.seek ?? {})
+    if ('code' in plan) throw new MeshError(plan.code, plan.message)
+    if (view.kind !== 'redis') return plan
+    const offset = plan.offsets[0]!
+    const [previous, next] = [offset - 1, offset].map((each) => health.entryIdAt(view.stream.name, each))
+    const lastId = await this.#readId(previous!, offset - 1).catch(async (error: MeshError) => {
+      // The purpose of the seek may be to skip damaged entries. Any id below that of the next entry will do then.
+      if (error.code !== 'OffsetGone') throw error
+      return (await this.#readId(next!, offset)) - 1n
+    })
+    return { ...plan, lastId: idText(lastId) }
+  }
+
+  async #readId(place: bigint | StreamSegment, offset: number): Promise<bigint> {
+    if (typeof place === 'bigint') return place
+    for await (const range of this.#source.partitions.pinnedRanges(place, offset, offset + 1))
+      return idAt(range, offset)
+    throw new MeshError('OffsetGone', `the offset ${offset} has been removed`)
+  }
+
+  /** Without a `kind`, a group of the SDK takes precedence. No error reveals a group that the user may not see. */
+  #find({ name: stream = '', group = '', kind }: Query, permissions: QueryPermissions): GroupView {
+    const what = `group '${group}' of the stream '${stream}'`
+    const kinds = GROUP_KINDS.filter((each) => (kind ?? each) === each)
+    if (kinds.length === 0) throw new MeshError('Validation', `kind must be one of ${GROUP_KINDS.join(', ')}`)
+    const visible = kinds.filter((each) => sees(permissions, each, stream, group))
+    const [first, second] = visible.flatMap((each) => this.#source.machine.health.group(each, stream, group) ?? [])
+    if (first === undefined) {
+      if (visible.includes(kinds[0]!)) throw new MeshError('NotFound', `there is no ${what}`)
+      throw new MeshError('Forbidden', `the user lacks the permission 'read' for the ${what}`)
+    }
+    if (first.kind === 'sdk' || second === undefined) return first
+    throw new MeshError('Validation', `both Kafka and Redis have a ${what}; name its kind`)
+  }
+}
+
+/** Each kind needs what its own protocol needs to describe a group. */
+function sees(permissions: QueryPermissions, kind: GroupKind, stream: string, group: string): boolean {
+  if (kind === 'sdk') return permissions.seesQueue(`${stream}.${group}`)
+  return kind === 'kafka' ? permissions.seesOffsets(group, stream) : permissions.seesStream(stream)
+}
+
+function withStall<Row>(row: Row, stalledMs: number | undefined): Row {
+  return stalledMs === undefined ? row : { ...row, stalledMs }
+}
+
+function isBefore(a: GroupSummary, b: GroupSummary): boolean {
+  if (a.group !== b.group) return a.group < b.group
+  return a.stream === b.stream ? a.kind < b.kind : a.stream < b.stream
+}

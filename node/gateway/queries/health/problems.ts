@@ -1,0 +1,95 @@
+/** Answers the query `problems`. It reads no messages, and the size of its answer does not grow with the cluster. */
+import type { Query } from '../../../../wire/frames/session.ts'
+import type { GroupSummary } from '../../../../wire/model/management/groups.ts'
+import {
+  type FailingQueue,
+  type FailingSchedule,
+  type NearLimit,
+  type ProblemList,
+  type Problems,
+  STALLED_MS,
+  type StalledQueue,
+} from '../../../../wire/model/management/problems.ts'
+import type { Machine } from '../../../machine/index.ts'
+import { pageSizeOf } from '../listings.ts'
+import { TopK } from '../top-k.ts'
+import { longest, type Progress } from './progress.ts'
+
+/** A queue is failing if at least this many of its recent deliveries, and this share of them, have failed. */
+const FAILED_MIN = 3
+const FAILED_SHARE = 0.1
+/** The alerts about limits have the same threshold. */
+const LIMIT_SHARE = 0.8
+
+/** Yields after each short step. Each kind of problem has its own list, so that no kind crowds out another. */
+export function* findProblems(
+  machine: Machine,
+  progress: Progress,
+  query: Query,
+  wallMs: number,
+): Generator<undefined, Problems> {
+  const [max, thresholdMs] = [pageSizeOf(query), query.stalledMs ?? STALLED_MS]
+  const groups = new Largest<GroupSummary>(max, ({ lag, inFlight = 0 }) => lag + inFlight)
+  for (const group of machine.health.groups({ hasOffsets: true })) {
+    const stalledMs = longest(progress.ofGroup(group)) ?? -1
+    if (stalledMs >= thresholdMs) groups.add({ ...group.summary(), stalledMs })
+    yield
+  }
+  const stalled = new Largest<StalledQueue>(max, ({ ready }) => ready)
+  const failing = new Largest<FailingQueue>(max, ({ failed }) => failed)
+  for (const view of machine.queues.all()) {
+    const stalledMs = progress.ofQueue(machine, view) ?? -1
+    if (stalledMs >= thresholdMs) {
+      const { name: queue, ready, unsettled: inFlight, consumers, isPaused: paused } = view
+      stalled.add({ queue, ready, inFlight, consumers, paused, stalledMs })
+    }
+    const recent = progress.failuresOf(view.id)
+    if (recent !== undefined && recent.failed >= Math.max(FAILED_MIN, FAILED_SHARE * recent.deliveries)) {
+      failing.add({ queue: view.name, ...recent })
+    }
+    yield
+  }
+  const limits = new Largest<NearLimit>(max, ({ used, limit }) => used / limit)
+  for (const some of allLimits(machine)) {
+    for (const each of some) if (each.limit > 0 && each.used / each.limit >= LIMIT_SHARE) limits.add(each)
+    yield
+  }
+  const schedules = new Largest<FailingSchedule>(max, () => 0)
+  for (const schedule of machine.schedules.all()) {
+    const name = schedule.definition.schedule
+    const problem = machine.schedules.get(name) === schedule && machine.schedules.problemOf(schedule, wallMs)
+    if (problem) schedules.add({ schedule: name, message: problem.message })
+    yield
+  }
+  return {
+    stalledGroups: groups.list(),
+    stalledQueues: stalled.list(),
+    failingQueues: failing.list(),
+    limits: limits.list(),
+    schedules: schedules.list(),
+    watchedMs: progress.watchedMs,
+  }
+}
+
+function* allLimits(machine: Machine): Iterable<NearLimit[]> {
+  yield machine.limits().map(({ name, used, limit }) => ({ scope: 'cluster', subject: '', name, used, limit }))
+  yield machine.users.quotas().map(({ user, quota, ...use }) => ({ scope: 'user', subject: user, name: quota, ...use }))
+  yield* machine.health.lengthLimits()
+}
+
+/** Counts rows, and keeps the largest. Rows of the same size stay in their order. */
+class Largest<Row> {
+  readonly #top: TopK<{ readonly row: Row; readonly number: number }>
+
+  constructor(max: number, sizeOf: (row: Row) => number) {
+    this.#top = new TopK(0, max, (a, b) => (sizeOf(b.row) - sizeOf(a.row) || a.number - b.number) < 0)
+  }
+
+  add(row: Row): void {
+    this.#top.offer({ row, number: this.#top.total })
+  }
+
+  list(): ProblemList<Row> {
+    return { total: this.#top.total, rows: this.#top.take().map(({ row }) => row) }
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * Tracks since when queues and groups have had a backlog without progress, and how many deliveries have failed. The node
+ * samples its replica whether or not anybody asks, so the first query already knows the past (ADR 56).
+ */
+import type { Clock } from '../../../../raft/index.ts'
+import type { FailingQueue } from '../../../../wire/model/management/problems.ts'
+import type { GroupView, Machine, Positions, QueueView } from '../../../machine/index.ts'
+
+/** Failed deliveries are remembered for this long. */
+const FAILURES_KEPT_MS = 60_000
+
+interface Backlog {
+  readonly positions: Positions
+  /** When each position got its value. */
+  readonly sinceMs: readonly (number | undefined)[]
+  /** The number of the last sample that has seen the backlog. */
+  readonly sample: number
+}
+
+type Failures = Omit<FailingQueue, 'queue'>
+
+export class Progress {
+  readonly #clock: Pick<Clock, 'now'>
+  /** Only queues and groups with a backlog have a row. The key of a queue is its id. */
+  readonly #backlogs = new Map<number | string, Backlog>()
+  /** The recent samples of the queues with failures, by queue id. */
+  readonly #failures = new Map<number, (Failures & { readonly atMs: number })[]>()
+  #samples = 0
+  #startMs: number | undefined
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock
+  }
+
+  get watchedMs(): number {
+    this.#startMs ??= this.#clock.now()
+    return Math.floor(this.#clock.now() - this.#startMs)
+  }
+
+  /** Looks at all queues and groups in short steps, and forgets those that are gone. */
+  *sample(machine: Machine): Generator<undefined, void> {
+    this.#startMs ??= this.#clock.now()
+    this.#samples++
+    for (const queue of machine.queues.all()) yield void this.ofQueue(machine, queue)
+    for (const group of machine.health.groups({ hasOffsets: true })) yield void this.ofGroup(group)
+    for (const [key, { sample }] of this.#backlogs) if (sample < this.#samples) this.#backlogs.delete(key)
+    for (const id of this.#failures.keys()) yield void this.failuresOf(id)
+  }
+
+  /** Returns for how long the queue has had a backlog and no progress. Undefined without a backlog. */
+  ofQueue(machine: Machine, queue: QueueView): number | undefined {
+    return longest(this.#observe(queue.id, machine.health.positionsOf(queue)))
+  }
+
+  /** Returns for how long each position of the group has had a backlog and the same value. */
+  ofGroup(group: GroupView): (number | undefined)[] {
+    return this.#observe(`${group.kind} ${group.stream.id} ${group.name}`, group.positions())
+  }
+
+  /** Records the deliveries of a queue that have ended since the previous sample. */
+  countDeliveries(id: number, deliveries: number, failed: number): void {
+    if (failed > 0 && !this.#failures.has(id)) this.#failures.set(id, [])
+    this.#failures.get(id)?.push({ atMs: this.#clock.now(), deliveries, failed })
+  }
+
+  /** Returns the recent failures of a queue, and drops the older ones. */
+  failuresOf(id: number): Failures | undefined {
+    const samples = this.#failures.get(id)
+    if (samples === undefined) return undefined
+    const fromMs = this.#clock.now() - FAILURES_KEPT_MS
+    while (samples.length > 0 && samples[0]!.atMs < fromMs) samples.shift()
+    const sum = (field: keyof Failures) => samples.reduce((total, each) => total + each[field], 0)
+    if (sum('failed') > 0) return { failed: sum('failed'), deliveries: sum('deliveries') }
+    this.#failures.delete(id)
+    return undefined
+  }
+
+  #observe(key: number | string, positions: Positions): (number | undefined)[] {
+    if (positions.length === 0) {
+      this.#backlogs.delete(key)
+      return []
+    }
+    const [known, nowMs] = [this.#backlogs.get(key), this.#clock.now()]
+    const sinceMs = positions.map((position, i) => (known?.positions[i] === position ? known?.sinceMs[i] : nowMs))
+    this.#backlogs.set(key, { positions, sinceMs, sample: this.#samples })
+    return sinceMs.map((ms) => (ms === undefined ? undefined : Math.floor(nowMs - ms)))
+  }
+}
+
+export function longest(times: readonly (number | undefined)[]): number | undefined {
+  return times.reduce((most, ms) => (ms === undefined ? most : Math.max(most ?? 0, ms)), undefined)
+}

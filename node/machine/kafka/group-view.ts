@@ -1,0 +1,94 @@
+/** Describes Kafka groups for operators. */
+import { type PartitionId, splitPartitionId } from '../../../wire/model/kafka/group-assignment.ts'
+import { MEMBERS_LISTED_MAX } from '../../../wire/model/management/groups.ts'
+import { precondition } from '../commands/result.ts'
+import type { GroupSource, GroupView } from '../queries/group-view.ts'
+import { deny } from '../routing/authorize.ts'
+import type { State, Stream } from '../state/state.ts'
+import { statsOf } from './lag.ts'
+import { peekClassicAssignment, peekClassicTopics } from './rules/classic-metadata.ts'
+import type { KafkaGroup, Member } from './state/groups.ts'
+import { groupNamed, kafkaOf } from './state/kafka.ts'
+
+export const kafkaGroupSource: GroupSource = {
+  *all(state, hasOffsets) {
+    const { byName } = kafkaOf(state).consumerGroups
+    for (const group of byName.values()) {
+      for (const name of hasOffsets ? group.offsets.keys() : streamsOf(state, group)) {
+        const stream = state.streams.get(name)
+        if (stream !== undefined && byName.get(group.name) === group) yield viewOf(state, group, stream)
+      }
+    }
+  },
+  get(state, stream, name) {
+    const group = groupNamed(state, name)
+    return group && streamsOf(state, group).has(stream.name) ? viewOf(state, group, stream) : undefined
+  },
+}
+
+/**
+ * The streams in which the group has offsets, or to which it subscribes. The members of a classic group nearly always
+ * have the same subscription, so only the first one is decoded.
+ */
+function streamsOf(state: State, { offsets, assignment, members, protocolType }: KafkaGroup): Set<string> {
+  const [member] = protocolType === 'consumer' ? members.values() : []
+  const subscribed = assignment?.streams.keys() ?? peekClassicTopics(state, member?.protocols[0]?.metadata ?? '')
+  return new Set([...offsets.keys(), ...subscribed])
+}
+
+function partitionsOf(state: State, group: KafkaGroup, { membership, assignment }: Member): PartitionId[] {
+  if (membership !== undefined) return [...membership.assigned.keys(), ...membership.revoking.keys()]
+  return group.protocolType === 'consumer' ? peekClassicAssignment(state, assignment) : []
+}
+
+function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
+  const { name, members } = group
+  const committed = group.offsets.get(stream.name)
+  return {
+    kind: 'kafka',
+    name,
+    stream,
+    positions() {
+      const positions: number[] = []
+      for (const [number, { offset }] of committed ?? []) {
+        if (offset >= 0 && stream.partitions[number]!.countFrom(offset) > 0) positions[number] = offset
+      }
+      return positions
+    },
+    summary() {
+      const { lag, missed = 0, oldestMs } = statsOf(group, stream)
+      return {
+        kind: 'kafka',
+        stream: stream.name,
+        group: name,
+        lag,
+        missed,
+        members: members.size,
+        ...(oldestMs !== undefined && { oldestMs }),
+        ...(group.state !== 'empty' && group.state !== 'stable' && { condition: 'rebalancing' }),
+      }
+    },
+    details: () => ({
+      partitions: stream.partitions.map((each, partition) => {
+        const offset = committed?.get(partition)?.offset ?? -1
+        const position = offset < 0 ? { lag: 0 } : { offset, lag: each.countFrom(offset) }
+        return { partition, first: each.first, next: each.next, ...position }
+      }),
+      memberList: [...members.values()].slice(0, MEMBERS_LISTED_MAX).map((member) => ({
+        id: member.id,
+        client: member.client,
+        host: member.host,
+        partitions: partitionsOf(state, group, member)
+          .map(splitPartitionId)
+          .flatMap(({ streamId, partition }) => (streamId === stream.id ? partition : []))
+          .sort((a, b) => a - b),
+      })),
+      deliveries: [],
+    }),
+    checkSeek(session) {
+      const denial = deny(state, session, 'read group', name) ?? deny(state, session, 'read stream', stream.name)
+      if (denial !== undefined || group.state === 'empty') return denial ?? { retentionMs: group.retentionMs }
+      return precondition(`the Kafka group '${name}' has members, which would overwrite its offsets; stop them first`)
+    },
+  }
+}

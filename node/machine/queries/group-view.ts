@@ -1,0 +1,94 @@
+/** The view that operators have of a group of any kind, and its implementation for stream groups. */
+import {
+  type GroupDetails,
+  type GroupKind,
+  type GroupSummary,
+  MEMBERS_LISTED_MAX,
+  type SeekPlan,
+} from '../../../wire/model/management/groups.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State, Stream, StreamGroup } from '../state/state.ts'
+import { consumersOf } from './consumers.ts'
+import { groupStatsOf } from './groups.ts'
+import { QueueView } from './queue-view.ts'
+
+/**
+ * Numbers that change when consumers make progress, such as a committed offset for each partition. A number is
+ * undefined while it has no backlog, and so need not change.
+ */
+export type Positions = readonly (number | undefined)[]
+
+/** A group in one stream. Do not keep the view beyond the next log entry. */
+export interface GroupView {
+  readonly kind: GroupKind
+  readonly name: string
+  readonly stream: Pick<Stream, 'id' | 'name'>
+  positions(): Positions
+  summary(): GroupSummary
+  details(): Omit<GroupDetails, keyof GroupSummary>
+  /** Checks that the session can move the group now. Stream groups lack it, since their command has a dry run. */
+  checkSeek?(session: Session): Rejection | Pick<SeekPlan, 'retentionMs'>
+}
+
+/** Finds the groups of one kind. */
+export interface GroupSource {
+  /** Entries may be applied between two groups. With `hasOffsets`, groups without a position may be left out. */
+  all(state: State, hasOffsets: boolean): Iterable<GroupView>
+  get(state: State, stream: Stream, name: string): GroupView | undefined
+}
+
+export const streamGroupSource: GroupSource = {
+  *all(state) {
+    for (const group of state.groups.values()) yield viewOf(state, group)
+  },
+  get(state, stream, name) {
+    const group = state.queues.get(`${stream.name}.${name}`)?.group
+    return group?.stream === stream ? viewOf(state, group) : undefined
+  },
+}
+
+/**
+ * An acknowledgement changes both numbers. Either alone would mislead: the first also counts dropped messages, and the
+ * second also failed deliveries.
+ */
+export function positionsOfQueue(queue: QueueView): Positions {
+  return queue.ready === 0 ? [] : [queue.settled - queue.deadLettered, queue.delivered - queue.unsettled]
+}
+
+function viewOf(state: State, group: StreamGroup): GroupView {
+  const { queue, stream } = group
+  const [name, view] = [queue.name.slice(stream.name.length + 1), new QueueView(queue)]
+  return {
+    kind: 'sdk',
+    name,
+    stream,
+    positions: () => positionsOfQueue(view),
+    summary() {
+      const { lag, missed, oldestMs, isBlocked } = groupStatsOf(state, group)
+      return {
+        kind: 'sdk',
+        stream: stream.name,
+        group: name,
+        lag,
+        missed,
+        inFlight: queue.unsettled,
+        members: view.consumers,
+        ...(oldestMs !== undefined && { oldestMs }),
+        ...((queue.isPaused || isBlocked) && { condition: queue.isPaused ? 'paused' : 'blocked' }),
+      }
+    },
+    details() {
+      const { offsets, unread } = groupStatsOf(state, group)
+      return {
+        partitions: stream.partitions.map(({ first, next }, partition) => {
+          return { partition, offset: offsets[partition]!, first, next, lag: unread![partition]! }
+        }),
+        memberList: consumersOf(state, queue, MEMBERS_LISTED_MAX).map(({ consumer, client, node, unsettled }) => {
+          return { id: String(consumer), client, ...(node !== undefined && { node }), inFlight: unsettled }
+        }),
+        // The ids of the messages are in the log. The SDK gets them with the query `inFlight`.
+        deliveries: [],
+      }
+    },
+  }
+}

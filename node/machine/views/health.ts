@@ -1,0 +1,87 @@
+/** Read-only access for finding and solving problems: the groups of all kinds, backlogs, and the use of limits. */
+import type { GroupKind, SeekPlan } from '../../../wire/model/management/groups.ts'
+import type { NearLimit } from '../../../wire/model/management/problems.ts'
+import type { GroupStart } from '../../../wire/model/stream.ts'
+import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import type { StreamSegment } from '../base/segment.ts'
+import { offsetsOf } from '../commands/groups.ts'
+import { keepsDeadLetters } from '../commands/permissions.ts'
+import { invalid, precondition } from '../commands/result.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { protocolGroups } from '../protocols.ts'
+import { type GroupView, type Positions, positionsOfQueue, streamGroupSource } from '../queries/group-view.ts'
+import type { QueueView } from '../queries/queue-view.ts'
+import { streamInfoOf } from '../queries/streams/streams.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { settingOf } from '../state/state.ts'
+import { idAt } from '../stream/envelope.ts'
+import { View } from './view.ts'
+
+const sources = { sdk: streamGroupSource, ...protocolGroups }
+
+export class HealthView extends View {
+  /** The groups of all kinds. They may come and go while they are listed. */
+  *groups({ hasOffsets = false } = {}): IterableIterator<GroupView> {
+    for (const source of Object.values(sources)) yield* source.all(this.state, hasOffsets)
+  }
+
+  group(kind: GroupKind, streamName: string, name: string): GroupView | undefined {
+    const stream = this.state.streams.get(streamName)
+    return stream && sources[kind].get(this.state, stream, name)
+  }
+
+  /** Empty for a stream group, which `groups` covers, and for a dead-letter queue that nobody consumes. */
+  positionsOf(queue: QueueView): Positions {
+    if (this.state.groups.has(queue.id) || queue.ready === 0) return []
+    const isForDeadLetters = keepsDeadLetters(this.state, queue.name) || queue.deadLetters >= queue.ready
+    return isForDeadLetters && queue.consumers === 0 ? [] : positionsOfQueue(queue)
+  }
+
+  /** Checks a seek of a Kafka or Redis group for the session `id`, and computes its effect. */
+  planSeek(id: number, group: GroupView, start: GroupStart): SeekPlan | Rejection {
+    const [session, stream] = [this.state.sessions.get(id), this.state.streams.get(group.stream.name)!]
+    if (session === undefined) return precondition('the session has ended')
+    const checked = group.checkSeek?.(session) ?? invalid("a group of the SDK moves with the command 'seekGroup'")
+    if ('code' in checked) return checked
+    const offsets = offsetsOf({ walked: 0 }, stream, start as Fields)
+    if ('code' in offsets) return offsets
+    const after = stream.partitions.reduce((sum, partition, number) => sum + partition.countFrom(offsets[number]!), 0)
+    return { before: group.summary().lag, after, offsets, streamId: stream.id, ...checked }
+  }
+
+  /** The Redis id at an offset of an existing stream, or the segment that has it. It is 0 before the first entry. */
+  entryIdAt(stream: string, offset: number): bigint | StreamSegment {
+    const partition = this.state.streams.get(stream)!.partitions[0]!
+    const { first, next, tail, highestId } = partition
+    if (offset >= next - 1) return highestId
+    if (offset < first) return 0n
+    return partition.segmentAt(offset) ?? idAt(tail.range(tail.numberAt(offset)), offset)
+  }
+
+  /** Yields the length limits of each queue and store, with their use. Entries may be applied between two lists. */
+  *lengthLimits(): IterableIterator<NearLimit[]> {
+    const { state } = this
+    for (const queue of state.queues.values()) {
+      const { name, group, backlog } = queue
+      // A stream group at its limit only stops fetching.
+      if (group !== undefined || queue.length === 0) continue
+      yield [
+        ...usage('queue', name, 'maxLength', backlog.waiting, settingOf(state, queue, 'maxLength')),
+        ...usage('queue', name, 'maxBytes', backlog.waitingBytes, settingOf(state, queue, 'maxBytes')),
+      ]
+    }
+    for (const stream of state.streams.values()) {
+      // The limits of Redis's values are among those of the cluster.
+      if (stream.compacted === undefined || stream.name === VALUE_STORE) continue
+      const { keys = 0, maxKeys, maxBytes, partitions } = streamInfoOf(stream)
+      yield [
+        ...usage('stream', stream.name, 'maxKeys', keys, maxKeys),
+        ...usage('stream', stream.name, 'maxBytes', partitions[0]!.bytes, maxBytes),
+      ]
+    }
+  }
+}
+
+function usage(scope: NearLimit['scope'], subject: string, name: string, used: number, limit?: number): NearLimit[] {
+  return limit === undefined ? [] : [{ scope, subject, name, used, limit }]
+}

@@ -1,0 +1,79 @@
+/** The answer to the query `problems`: what needs an operator's attention now. */
+import type { GroupSummary } from './groups.ts'
+
+/** By default, a queue or group is stalled after this long with a backlog and no progress. */
+export const STALLED_MS = 60_000
+/** The end of the node's warning about schedules. Unlike its other warnings, this one is about no fault of a node. */
+export const SCHEDULES_WARNING = 'of the schedules cannot run as they should: see meshmq schedule ls'
+
+/** The problems of one kind. */
+export interface ProblemList<Row> {
+  /** The number of all these problems. */
+  readonly total: number
+  /** The largest of them, in descending order. */
+  readonly rows: readonly Row[]
+}
+
+/** A queue that has ready messages, and whose consumers acknowledge none. */
+export interface StalledQueue {
+  /** The name of the queue. */
+  readonly queue: string
+  /** The number of ready messages. */
+  readonly ready: number
+  /** The number of messages in flight. */
+  readonly inFlight: number
+  /** The number of consumers. */
+  readonly consumers: number
+  /** Whether the queue is paused. */
+  readonly paused: boolean
+  /** For how long the node has seen a backlog and no progress, milliseconds. */
+  readonly stalledMs: number
+}
+
+/** A queue, or a group of the SDK, in which many deliveries of the last minute ended without an acknowledgement. */
+export interface FailingQueue {
+  /** The name of the queue. */
+  readonly queue: string
+  /** The number of deliveries that ended without an acknowledgement. */
+  readonly failed: number
+  /** The number of all deliveries that ended since about the first of those. */
+  readonly deliveries: number
+}
+
+/** A limit of which at least 80 % is used. */
+export interface NearLimit {
+  /** What the limit applies to. */
+  readonly scope: 'cluster' | 'user' | 'queue' | 'stream'
+  /** The name of the user, queue or stream. Empty for the cluster. */
+  readonly subject: string
+  /** The name of the limit, quota or setting. */
+  readonly name: string
+  /** The present use. */
+  readonly used: number
+  /** The value of the limit. */
+  readonly limit: number
+}
+
+/** A schedule that cannot run as it should. */
+export interface FailingSchedule {
+  /** The name of the schedule. */
+  readonly schedule: string
+  /** The cause. */
+  readonly message: string
+}
+
+/** The result of `admin.problems`. */
+export interface Problems {
+  /** Groups with a backlog and no progress, by the size of the backlog. */
+  readonly stalledGroups: ProblemList<GroupSummary>
+  /** Other queues with a backlog and no progress, by the size of the backlog. */
+  readonly stalledQueues: ProblemList<StalledQueue>
+  /** Queues with many failures, by their number. */
+  readonly failingQueues: ProblemList<FailingQueue>
+  /** Limits that are nearly reached, by the used share. */
+  readonly limits: ProblemList<NearLimit>
+  /** Schedules that cannot run, in the order of their creation. */
+  readonly schedules: ProblemList<FailingSchedule>
+  /** For how long the node has watched the progress, milliseconds. It knows of no longer stall. */
+  readonly watchedMs: number
+}
