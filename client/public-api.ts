@@ -139,9 +139,28 @@ export type {
   BucketStatus,
   BucketUsage,
 } from '../wire/model/management/bucket.ts'
+export type {
+  GroupDelivery,
+  GroupDetails,
+  GroupKind,
+  GroupMember,
+  GroupPage,
+  GroupPartition,
+  GroupSummary,
+} from '../wire/model/management/groups.ts'
 export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
+export type {
+  FailingQueue,
+  FailingSchedule,
+  NearLimit,
+  ProblemList,
+  Problems,
+  StalledQueue,
+} from '../wire/model/management/problems.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { BackupOptions, CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'
+export type { GroupName, GroupPageOptions } from './admin/groups.ts'
+export type { ProblemsOptions } from './admin/problems.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
 export type { AppendAck } from './publish/pending-items.ts'

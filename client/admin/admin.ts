@@ -7,6 +7,8 @@ import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
+import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
+import type { Problems } from '../../wire/model/management/problems.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
@@ -26,6 +28,8 @@ import { checkSetting } from '../queue/settings-diff.ts'
 import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
+import type { SeekOptions, SeekResult } from '../stream/group.ts'
+import type { ReadFrom } from '../stream/read-options.ts'
 import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
 import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
@@ -33,6 +37,7 @@ import { type BackupOptions, BucketCalls, type CheckBucketOptions, type SetBucke
 import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
+import { type GroupName, type GroupPageOptions, Groups } from './groups.ts'
 import { importDefinitions } from './import-definitions.ts'
 import { listLimits, setLimit } from './limits.ts'
 import { afterSkip, LinkRecords } from './links.ts'
@@ -49,6 +54,7 @@ import {
   readQueuePageOptions,
 } from './listings.ts'
 import { Policies } from './policies.ts'
+import { listProblems, type ProblemsOptions } from './problems.ts'
 import { generateAccessKey, listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 import {
   type AddVirtualHostOptions,
@@ -265,6 +271,32 @@ export class Admin {
       optionalQuery(this.#session.requests, 'consumerGroups', { ...query, after }, signal),
     )
     return groups.flat()
+  }
+
+  /** Returns one page of the groups of the SDK, Kafka and Redis that the user may see, with a row for each stream. */
+  groups(options?: GroupPageOptions): Promise<GroupPage> {
+    return new Groups(this.#session, this.#settings).page(options)
+  }
+
+  /** Describes a group of any kind: its partitions, members and messages in flight. Rejects with `NotFound`. */
+  group(name: GroupName, options?: StatsOptions): Promise<GroupDetails> {
+    return new Groups(this.#session, this.#settings).details(name, options)
+  }
+
+  /**
+   * Makes a group of any kind continue at another position, like `group.seek`. Rejects with `Precondition` while a Kafka
+   * group has members. A Redis group keeps its messages in flight.
+   */
+  seekGroup(name: GroupName, to: ReadFrom, options?: SeekOptions): Promise<SeekResult> {
+    return new Groups(this.#session, this.#settings).seek(name, to, options)
+  }
+
+  /**
+   * Lists stalled groups and queues, queues with many failures, limits that are nearly reached, and schedules that
+   * cannot run. Requires the permission `observe`.
+   */
+  problems(options?: ProblemsOptions): Promise<Problems> {
+    return listProblems(this.#session, options)
   }
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */

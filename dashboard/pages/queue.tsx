@@ -2,6 +2,7 @@
 
 import type { QueueStats } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
+import { groupLink } from '../groups/group-text.ts'
 import { DeadLetterList, deadLettersFrom } from '../messages/dead-letter-list.tsx'
 import { MessageList } from '../messages/message-list.tsx'
 import { isNotFound } from '../not-found.ts'
@@ -32,6 +33,11 @@ export function QueuePage({ route }: PageProps) {
         <h1>{name}</h1>
         <VirtualHostBadge name={name} />
         {stats !== undefined && <Badges queue={stats} />}
+        {stats?.group && (
+          <a href={groupLink({ stream: stats.group.stream, group: name.slice(stats.group.stream.length + 1) })}>
+            Lag and seek
+          </a>
+        )}
         {stats !== undefined && <QueueActions queue={stats} refresh={refresh} />}
       </div>
       {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}

@@ -15,7 +15,6 @@ import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { ConsumerGroups } from '../streams/consumer-groups.tsx'
 import { retentionText } from '../streams/retention-text.ts'
 import { StoreValues } from '../streams/store-values.tsx'
 import { StreamGroups } from '../streams/stream-groups.tsx'
@@ -100,10 +99,9 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
         <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>
       </dl>
-      <ConsumerGroups stream={stream.stream} />
+      <StreamGroups stream={stream.stream} />
       {!isStore && (
         <>
-          <StreamGroups stream={stream.stream} />
           <h2>Partitions</h2>
           <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
         </>

@@ -41,6 +41,7 @@ import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
 import type { State, Totals } from './state/state.ts'
 import { BucketView } from './views/bucket.ts'
+import { HealthView } from './views/health.ts'
 import { ProducersView } from './views/producers.ts'
 import { QueuesView } from './views/queues.ts'
 import { RoutingView } from './views/routing.ts'
@@ -68,6 +69,7 @@ export class Machine {
   readonly streamGroups = new StreamGroupsView(() => this.#state)
   readonly producers = new ProducersView(() => this.#state)
   readonly consumerGroups = new ConsumerGroupsView(() => this.#state)
+  readonly health = new HealthView(() => this.#state)
   readonly routing = new RoutingView(() => this.#state)
   readonly sessions = new SessionsView(() => this.#state)
   readonly users = new UsersView(() => this.#state)

@@ -15,6 +15,7 @@ import {
   initProducerId,
   txnOffsetCommit,
 } from './kafka/commands/producers.ts'
+import { kafkaGroupSource } from './kafka/group-view.ts'
 import { kafkaLags } from './kafka/lag.ts'
 import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
 import { expireProducers } from './kafka/rules/idempotence.ts'
@@ -29,6 +30,7 @@ import {
 import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
+import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { markSharedName, storeOf } from './redis/rules/key-names.ts'
 import { RedisGroupTotals } from './redis/state/group.ts'
@@ -48,6 +50,7 @@ export { markSharedNames } from './redis/rules/key-names.ts'
 export { RedisView } from './redis/view.ts'
 
 export const protocolLags = [kafkaLags, redisLags]
+export const protocolGroups = { kafka: kafkaGroupSource, redis: redisGroupSource }
 
 export const protocolSections = { ...kafkaGroupSections, ...assignmentSections, ...producerSections, ...redisSections }
 

@@ -111,10 +111,11 @@ it('The page of a stream lists its groups with their lag, and links to their que
   await RawClient.of(client).command({ type: 'commitOffsets', group: 'billing', member: '', generation: -1, offsets })
   const page = await openDashboard(mesh.url('n1'), 'streams/orders')
   await logIn(page, '', TOKEN)
-  await page.getByRole('row', { name: /^fraud 5 .* 3 0$/ }).waitFor()
-  await page.getByRole('row', { name: /^billing empty 2 .* 0$/ }).waitFor()
+  await page.getByRole('row', { name: /^fraud SDK group missed 3 messages 5 0 .* 0$/ }).waitFor()
+  await page.getByRole('row', { name: /^billing Kafka group 2 .* 0$/ }).waitFor()
   expect(await page.getByRole('link', { name: 'plain' }).count()).toBe(0)
   await page.getByRole('link', { name: 'fraud' }).click()
+  await page.getByRole('link', { name: 'its queue' }).click()
   await page.getByRole('heading', { name: 'orders.fraud' }).waitFor()
 })
 

@@ -17,7 +17,7 @@ import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../m
 import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { ScheduleDefinition, ScheduleRule } from '../model/schedule.ts'
-import type { RetentionLimits, StreamCursor } from '../model/stream.ts'
+import type { GroupStart, RetentionLimits, StreamCursor } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import { truncate } from '../values/truncate.ts'
 import type { BroadcastCall, BroadcastNotice } from './broadcast.ts'
@@ -177,6 +177,10 @@ export interface Query {
     | 'stream'
     | 'streams'
     | 'consumerGroups'
+    | 'groupPage'
+    | 'group'
+    | 'seekPlan'
+    | 'problems'
     | 'readStream'
     | 'storeValue'
     | 'storeKeys'
@@ -238,6 +242,13 @@ export interface Query {
    * count them. The default and the maximum are three seconds.
    */
   readonly countWaitMs?: number
+  /** For `group` and `seekPlan`: a group of the stream `name`, and optionally its `GroupKind`. */
+  readonly group?: string
+  readonly kind?: string
+  /** For `seekPlan`: the new position. */
+  readonly seek?: GroupStart
+  /** For `problems`: the time without progress after which a queue or group is stalled. */
+  readonly stalledMs?: number
   /** For `stream`: how many of the cluster's last terms the answer includes. */
   readonly terms?: number
   /**
@@ -330,6 +341,8 @@ export interface QueueRates {
 export interface QueueActivity {
   /** The message rates over the last seconds. Absent shortly after the start of the node, and for new queues. */
   readonly rates?: QueueRates
+  /** The deliveries of the last minute that ended without an acknowledgement. Absent shortly after the node's start. */
+  readonly recentFailures?: number
   /** The age of the oldest waiting message, milliseconds. Messages in flight do not count. Absent if none waits. */
   readonly oldestAgeMs?: number
 }

@@ -49,6 +49,9 @@ export class QueryPermissions {
       case 'queues':
       case 'streams':
       case 'consumerGroups':
+      case 'groupPage':
+      case 'group':
+      case 'seekPlan':
       case 'queuePage':
       case 'exchanges':
       case 'find':

@@ -29,6 +29,7 @@ import type { StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
 import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
 import { within } from '../../base/clock.ts'
+import { runInTimeSlices } from '../../base/time-slice.ts'
 import type {
   DeadLetterFilter,
   Destinations,
@@ -46,6 +47,8 @@ import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
 import { findPublish } from './find-publish.ts'
+import { GroupQueries } from './health/groups.ts'
+import { findProblems } from './health/problems.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
@@ -137,6 +140,7 @@ export class Queries implements QueryHandler {
   readonly #access: Access
   readonly #audit: QueryAudit
   readonly #dryRuns: DryRuns
+  readonly #groups: GroupQueries
   /**
    * The last asynchronous read of each session. A session's reads run one at a time, since each may hold a message of
    * maximum size in memory.
@@ -164,6 +168,7 @@ export class Queries implements QueryHandler {
     this.streams = new StreamReads(sources, this.partitions)
     this.redis = new RedisGateway(sources, this.partitions)
     this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
+    this.#groups = new GroupQueries({ machine: replica.machine, partitions: this.partitions }, listings.progress)
     this.#jobReads = new JobReads(replica.machine, bodies, clock)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)
   }
@@ -304,6 +309,15 @@ export class Queries implements QueryHandler {
       case 'job':
       case 'jobs':
         return checked(() => this.#jobReads.read(query, outcome))
+      case 'problems':
+        return checked(() => {
+          const steps = findProblems(this.#replica.machine, this.#listings.progress, query, this.#replica.wallNow())
+          return runInTimeSlices(this.#clock, steps)
+        })
+      case 'groupPage':
+        return checked((permissions) => runInTimeSlices(this.#clock, this.#groups.page(query, permissions)))
+      case 'seekPlan':
+        return checked((permissions) => this.#groups.planSeek(query, permissions, session.attachment.session))
       case 'queuePage':
         return checked((permissions) => this.#listings.queuePage(query, (queue) => permissions.seesQueue(queue)))
       case 'connections':
@@ -465,6 +479,8 @@ export class Queries implements QueryHandler {
         if (Array.isArray(list)) return this.#withKeyCounts(list, query, (rows) => rows)
         return this.#withKeyCounts(list.rows, query, (rows) => ({ ...list, rows }))
       }
+      case 'group':
+        return this.#groups.details(query, permissions)
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, permissions, query), query)
       case 'schedules':

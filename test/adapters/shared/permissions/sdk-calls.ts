@@ -119,6 +119,7 @@ export const sdkCalls: Calls = {
   'admin.queues': [[queue], async ({ sdk }, { object }) => listed(await sdk.admin.queues().catch(() => []), object)],
   'admin.streams': [[stream], async ({ sdk }, { object }) => listed(await sdk.admin.streams().catch(() => []), object)],
   'admin.connections': [[], ({ sdk }) => sdk.admin.connections()],
+  'admin.problems': [[], ({ sdk }) => sdk.admin.problems()],
   'admin.setQueues': [[queue], ({ sdk }, { object }) => sdk.admin.setQueues(object, { ttlMs: HOUR_MS })],
   'admin.users': [[], ({ sdk }) => sdk.admin.users()],
   'admin.setUser': [[], ({ sdk }, { object }) => sdk.admin.setUser(object, { rights: { observe: true } })],
