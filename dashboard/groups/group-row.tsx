@@ -20,7 +20,7 @@ export function groupColumns(showsStream: boolean): Column[] {
       title: 'Delivered and not acknowledged yet',
     },
     { label: 'Oldest', isNumber: true, isMinor: true, title: 'When the oldest message of the lag was stored' },
-    { label: 'Members', sort: 'members', isNumber: true },
+    { label: 'Members', sort: 'members', isNumber: true, isMinor: true },
   ]
 }
 
@@ -40,7 +40,7 @@ export function GroupRow({ group, showsStream }: { readonly group: GroupSummary;
       <td class="number minor">
         <Time at={dateOf(group.oldestMs)} />
       </td>
-      <td class="number">{count(group.members)}</td>
+      <td class="number minor">{count(group.members)}</td>
     </tr>
   )
 }

@@ -13,9 +13,9 @@ interface Props {
 
 const partitionColumns: readonly Column[] = [
   { label: 'Partition', sort: 'partition' },
-  { label: 'First offset', isNumber: true, isMinor: true, title: 'The oldest offset that the stream still has' },
-  { label: 'Group offset', isNumber: true, title: 'The next offset that the group reads' },
-  { label: 'End offset', isNumber: true, title: 'The offset that the next message will get' },
+  { label: 'Start', isNumber: true, isMinor: true, title: 'The oldest offset that the stream still has' },
+  { label: 'Offset', isNumber: true, title: 'The next offset that the group reads' },
+  { label: 'End', isNumber: true, title: 'The offset that the next message will get' },
   { label: 'Lag', sort: 'lag', isNumber: true },
 ]
 

@@ -35,6 +35,7 @@ const columns: readonly Column[] = [
   {
     label: 'Failed/min',
     sort: 'failed',
+    isMinor: true,
     isNumber: true,
     title: 'Deliveries of the last minute that ended without an acknowledgement',
   },
@@ -83,13 +84,13 @@ function Row({ queue }: { readonly queue: QueueRow }) {
       </td>
       <td class="number">{count(queue.ready)}</td>
       <td class="number">{count(queue.unsettled)}</td>
-      <td class={recentFailures ? 'number bad' : 'number'}>
-        {recentFailures === undefined ? '–' : count(recentFailures)}
-      </td>
       <td class="number minor">{count(queue.delayed)}</td>
       <td class="number minor">{rate(rates?.published)}</td>
       <td class="number minor">{rate(rates?.delivered)}</td>
       <td class="number minor">{rate(rates?.settled)}</td>
+      <td class={recentFailures ? 'number minor bad' : 'number minor'}>
+        {recentFailures === undefined ? '–' : count(recentFailures)}
+      </td>
       <td class="number minor">{count(queue.consumers)}</td>
       <td class="number">{duration(queue.oldestAgeMs)}</td>
     </tr>

@@ -20,7 +20,7 @@ export function ProblemsNow({ route }: { readonly route: Route }) {
   const stalledMs = /^\d{1,12}$/.test(chosen) ? Number(chosen) : STALLED_MS
   const showsMore = route.params.has('more')
   const options = { stalledMs, limit: showsMore ? MANY_ROWS : FEW_ROWS }
-  const { value, error } = usePoll(() => admin.problems(options), 3 * SECOND, JSON.stringify(options))
+  const { value, error } = usePoll(() => admin.problems(options), 5 * SECOND, JSON.stringify(options))
   const [rows, omitted] = value === undefined ? [] : [describeProblems(value, may), omittedText(value)]
   const isEarly = value !== undefined && value.watchedMs < stalledMs
   return (

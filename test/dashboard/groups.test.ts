@@ -4,6 +4,7 @@ import { RawClient } from '../../client/raw/index.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
 import { failAction, go, runAction, sees } from './actions.ts'
 import { logIn, openDashboard } from './browser.ts'
 
@@ -88,4 +89,18 @@ it('An unbound schedule is a row among the problems, and no alarm of the node', 
   await problems.getByRole('link', { name: 'q6' }).waitFor()
   await problems.getByRole('link', { name: 'nightly' }).click()
   await page.getByRole('heading', { name: 'nightly' }).waitFor()
+})
+
+it('The list of queues has the failures in their column', async () => {
+  const { client, open } = await setUp()
+  const queue = client.queue('jobs')
+  await queue.declare()
+  await Promise.all([1, 2, 3].map((n) => queue.send(n)))
+  const page = await open('queues?search=jobs')
+  // Failures count from the node's first sample on.
+  await eventually(async () => (await client.admin.history()).length > 0)
+  await Promise.all((await queue.receive({ max: 3 })).map((message) => message.reject()))
+  await page.locator('td.bad').waitFor({ state: 'attached', timeout: 60_000 })
+  const column = (await page.locator('th').allTextContents()).indexOf('Failed/min')
+  expect(await page.locator('td').nth(column).textContent()).toBe('3')
 })
