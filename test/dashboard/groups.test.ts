@@ -54,7 +54,7 @@ it('An observer sees the members of all kinds of groups, and cannot seek', async
   const { client, orders, open } = await setUp()
   await client.admin.setUser('watcher', { password: token, rights: { observe: true } })
   await orders.group('fraud').declare()
-  const [held] = await orders.group('fraud').receive()
+  const [held] = await orders.group('fraud').receive({ visibilityTimeoutMs: 3_600_000 })
   const [raw, group] = [RawClient.of(client), 'billing']
   const offsets = [{ stream: 'orders', partition: 0, offset: 6, metadata: '' }]
   await raw.command({ type: 'commitOffsets', group, member: '', generation: -1, offsets })
