@@ -131,6 +131,7 @@ export const sdkCalls: Calls = {
     ({ sdk }) =>
       sdk.admin.closeConnection(2 ** 50).catch((error) => error.code === 'NotFound' || Promise.reject(error)),
   ],
+  'admin.problems': [[], ({ sdk }) => sdk.admin.problems()],
   'admin.setQueues': [[queue], ({ sdk }, { object }) => sdk.admin.setQueues(object, { ttlMs: HOUR_MS })],
   'admin.users': [[], ({ sdk }) => sdk.admin.users()],
   'admin.setUser': [[], ({ sdk }, { object }) => sdk.admin.setUser(object, { rights: { observe: true } })],
