@@ -301,7 +301,7 @@ export class Admin {
 
   /**
    * Makes a group of any kind continue at another position, like `group.seek`. Rejects with `Precondition` while a Kafka
-   * group has members. A Redis group keeps its messages in flight.
+   * group has members, except in a dry run. A Redis group keeps its messages in flight.
    */
   seekGroup(name: GroupName, to: ReadFrom, options?: SeekOptions): Promise<SeekResult> {
     return new Groups(this.#session, this.#settings).seek(name, to, options)

@@ -134,7 +134,8 @@ async function commitOffsets(
     await calls.command({ type: 'commitOffsets', group, member: '', generation: -1, offsets, retentionMs }, signal)
   } catch (cause) {
     if ((cause as MeshError).code !== 'UnknownMember') throw cause
-    throw new MeshError('Precondition', `a member has joined the Kafka group '${group}'; stop it first`, { cause })
+    const message = `the Kafka group '${group}' has members, which would overwrite its offsets; stop them first`
+    throw new MeshError('Precondition', message, { cause })
   }
 }
 

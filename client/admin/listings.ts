@@ -17,6 +17,7 @@ export type QueueOrder =
   | 'ready'
   | 'unsettled'
   | 'delayed'
+  | 'blocked'
   | 'consumers'
   | 'published'
   | 'delivered'
@@ -31,6 +32,7 @@ const queueOrders: readonly QueueOrder[] = [
   'ready',
   'unsettled',
   'delayed',
+  'blocked',
   'consumers',
   'published',
   'delivered',
