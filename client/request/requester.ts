@@ -42,6 +42,11 @@ const UNSENT_OVER_MAX = 1024
  * application makes more. Each further frame of the turn is twice as large, so a long burst takes few writes.
  */
 const EARLY_REQUESTS = 16
+/**
+ * The most queries, other than long polls, that are sent and unanswered. Further ones wait in the client. A node
+ * refuses more than twice as many, and also counts those that the client has given up.
+ */
+const OPEN_QUERIES_MAX = 512
 
 /** Options of `client.request`. An unknown option or an invalid value fails with `Validation`. */
 export interface RequestOptions {
@@ -95,6 +100,8 @@ export class Requester {
   /** The number of unsent requests at which they are flushed without waiting for the end of the event-loop turn. */
   #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
+  /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
+  readonly #openQueries = new Set<number>()
   /**
    * The numbers of requests that were aborted after they were sent. The next request frame tells the node to forget
    * them.
@@ -198,7 +205,18 @@ export class Requester {
     if (this.#isHeld) return
     const queries = this.#unsentQueries
     this.#unsentQueries = []
-    for (const query of queries) if (this.#markSent(query.id)) send(encodeSessionFrame(FrameKind.query, query))
+    for (const query of queries) {
+      // A query that has to wait is marked too, so that its deadline is reported as a timeout and not as an outage.
+      if (!this.#markSent(query.id)) continue
+      if (query.waitMs === undefined) {
+        if (this.#openQueries.size >= OPEN_QUERIES_MAX) {
+          this.#unsentQueries.push(query)
+          continue
+        }
+        this.#openQueries.add(query.id)
+      }
+      send(encodeSessionFrame(FrameKind.query, query))
+    }
     if (this.#unsentRequests.length === 0) return
     const requests = this.#unsentRequests
     this.#unsentRequests = []
@@ -223,6 +241,7 @@ export class Requester {
 
   attached(): void {
     this.#isHeld = false
+    this.#openQueries.clear()
     this.#unsentQueries = [...this.#queries.values()]
   }
 
@@ -328,7 +347,8 @@ export class Requester {
 
   #take(number: number): Waiting | undefined {
     const waiting = this.#waiting.delete(number)
-    this.#queries.delete(number)
+    const wasOpen = this.#queries.delete(number) && this.#openQueries.delete(number)
+    if (wasOpen && this.#unsentQueries.length > 0) this.#context.scheduleFlush(false)
     if (this.#onDrained.length > 0 && !this.#awaitsReply()) for (const notify of this.#onDrained.splice(0)) notify()
     return waiting
   }
