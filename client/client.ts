@@ -19,7 +19,7 @@ import type { PubAck } from './publish/pending-items.ts'
 import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 import type { PublishOptions } from './publish/publish-options.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
-import { type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
+import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
@@ -225,7 +225,7 @@ export class Client implements AsyncDisposable {
    * Needs the permission `write` for all queues of the tree, and `read` for those of the children. Rejects like
    * `queue.send`.
    */
-  flow(root: FlowJob, options?: TransactionOptions): Promise<FlowAck> {
+  flow<Root extends FlowJob>(root: Root & CheckedFlowJob<Root>, options?: TransactionOptions): Promise<FlowAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     return sendFlow(root, options, this.#session, this.#settings).catch(throwWithCaller)
   }

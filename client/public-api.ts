@@ -87,7 +87,7 @@ export type { BatchMessage, BatchResult, PublishBatchOptions, SendBatchMessage }
 export type { PubAck } from './publish/pending-items.ts'
 export type { MessageOptions, PublishOptions } from './publish/publish-options.ts'
 export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
-export type { FlowAck, FlowJob } from './queue/flow.ts'
+export type { CheckedFlowJob, FlowAck, FlowJob } from './queue/flow.ts'
 export type { HeldMessage, InFlightOptions } from './queue/in-flight.ts'
 export type { Job, JobsOptions, ResultOptions } from './queue/jobs.ts'
 export type { LastError, ListedMessage, ListOptions, MessagePage } from './queue/list.ts'

@@ -23,7 +23,7 @@ export interface FlowStatus {
 
 export type SendQuery = (what: Query['what'], fields: Omit<Query, 'id' | 'what'>) => Promise<unknown>
 
-/** How many queries for children's results a client sends at a time. A node refuses too many open queries. */
+/** How many queries for children's results a client sends at a time. The timeouts of the others have not begun. */
 const QUERIES_AT_ONCE = 128
 
 /** Returns a function like `send` that holds back queries while many are open. */
@@ -79,26 +79,42 @@ export async function readChildResults(send: SendQuery, parent: NamedJob): Promi
     } catch {
       // A client in another language may have stored any bytes.
     }
-    const why = omitted === 'too-large' ? TOO_LARGE : (omitted ?? 'unreadable')
+    const why = omitted === undefined ? 'unreadable' : (omissionTexts[omitted] ?? omitted)
     throw new MeshError('ResultOmitted', `${child} has completed, but its result is not available: ${why}`)
   })
 }
 
-const TOO_LARGE = `a result may have ${limits.resultBytesMax} bytes, and all results of a flow ${limits.flowResultsBytesMax}`
+const omissionTexts: Readonly<Record<string, string>> = {
+  'too-large': `a result may have ${limits.resultBytesMax} bytes, and all results of a flow ${limits.flowResultsBytesMax}`,
+  forbidden: "the child was moved to a queue that the flow's creator may not read",
+  'over-quota': "the flow's creator has used twice the quota diskBytes",
+}
 
 function hasEnded(state: FlowRow['state']): state is FlowOutcome {
   return flowOutcomes.includes(state as FlowOutcome)
+}
+
+export type StateInFlow = Pick<FlowStatus, 'state' | 'reason'>
+
+function publicState(state: FlowRow['state']): StateInFlow {
+  return hasEnded(state) && state !== 'completed' ? { state: 'failed', reason: state } : { state }
+}
+
+/** Returns the state of one job, or undefined if it is not part of a flow. */
+export async function readStateInFlow(send: SendQuery, job: NamedJob): Promise<StateInFlow | undefined> {
+  const page = await readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job)
+  const row = page?.jobs.find(({ sequence }) => sequence === job.sequence)
+  return row && publicState(row.state)
 }
 
 /** Returns the root of the job's flow. */
 export async function readFlow(send: SendQuery, job: NamedJob): Promise<FlowStatus | undefined> {
   const path: FlowStatus[] = []
   for (const { sequence, depth, queue, state } of (await readPages(send, 'flow', job))?.jobs ?? []) {
-    const status = hasEnded(state) && state !== 'completed' ? ({ state: 'failed', reason: state } as const) : { state }
     path[depth] = {
       id: `${job.idPrefix}${job.session}-${sequence}`,
       queue: queue || undefined,
-      ...status,
+      ...publicState(state),
       children: [],
     }
     path[depth - 1]?.children.push(path[depth])

@@ -13,6 +13,7 @@ import { bindOnAccess } from '../base/bound-methods.ts'
 import { defined, delay, isOptions } from '../base/options.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
+import { checkSchema, type StandardSchema, validateBody } from './schema.ts'
 import type { RetrySettings } from './settlement.ts'
 import {
   type AckOptions,
@@ -156,10 +157,10 @@ export interface Message<T = unknown> {
    */
   progress?(value: unknown): Promise<void>
   /** Returns the results of the job's children, as `FlowMessage` describes. It is optional like `progress`. */
-  childResults?<R = Body>(): Promise<R[]>
+  childResults?<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
 }
 
-/** A message as a handler gets it: a `Message` whose methods `progress` and `childResults` are always present. */
+/** A message as a handler gets it: a `Message` whose method `progress` is always present. */
 export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
   /**
    * Reports the progress of the job, which `queue.job` shows until this delivery ends. The value can be anything that a
@@ -171,7 +172,11 @@ export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
 }
 
 /** What the handler of a queue gets: a job, which may be a parent in a flow. */
-export interface FlowMessage<T = unknown, P = unknown> extends JobMessage<T, P> {
+export interface FlowMessage<T = unknown, P = unknown, Output = unknown> extends JobMessage<T, P> {
+  /** Acknowledges the message, as `Message` describes. */
+  ack(): Promise<void>
+  /** Acknowledges the message with a `result` of the type that `queue.returning` has named. */
+  ack(options: AckOptions & { readonly result?: Output | undefined }): Promise<void>
   /**
    * Returns the results of the job's children in a flow, in the order of `children`. The array is empty for a message
    * without children. With `onChildFailure: 'continue'`, a failed child's result is undefined.
@@ -179,8 +184,10 @@ export interface FlowMessage<T = unknown, P = unknown> extends JobMessage<T, P> 
    * Rejects with `ResultOmitted` if a result could not be stored, and with `NoResult` after the message was
    * acknowledged. For a dead letter or a redriven parent, it rejects with `Remote` while a child is failed, and with
    * `Precondition` while a child has not ended.
+   *
+   * A schema validates each result, also the undefined one of a failed child. A mismatch rejects with `Validation`.
    */
-  childResults<R = Body>(): Promise<R[]>
+  childResults<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
 }
 
 /** The lease and backoff settings of a consumer or subscription. */
@@ -420,9 +427,20 @@ export class Delivery extends LazyContent implements FlowMessage {
     return this.#attempt('progress', send, undefined)
   }
 
-  async childResults<R>(): Promise<R[]> {
+  async childResults<R>(schema?: StandardSchema<R, Body>): Promise<R[]> {
+    checkSchema('childResults', schema)
     const isParent = decodeMessage(this.row.message).properties?.childCount !== undefined
-    return isParent ? ((await this.holder.childResults(this)) as R[]) : []
+    const results = isParent ? await this.holder.childResults(this) : []
+    if (schema === undefined) return results as R[]
+    const validations = results.map((result, i) => validateBody(schema, result, `the result of children[${i}]`))
+    return (await Promise.all(validations)).map((checked) => {
+      if (checked.error !== undefined) throw checked.error
+      return checked.value as R
+    })
+  }
+
+  protected override shownFields(): object {
+    return defined({ partition: this.partition, offset: this.offset })
   }
 
   /** Settles the message with a settlement that the SDK or an adapter has built, which may have any `SettleOutcome`. */

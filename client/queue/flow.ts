@@ -35,6 +35,22 @@ export interface FlowJob extends Omit<MessageOptions, 'requireQueue'> {
   readonly onChildFailure?: 'fail' | 'continue' | undefined
 }
 
+/**
+ * What TypeScript demands of the tree `Job` in `client.flow`: each body has the type of its queue's handle, and no job
+ * has an unknown field. The bodies in a value of the type `FlowJob` are not checked.
+ */
+export type CheckedFlowJob<Job> = {
+  readonly [Field in keyof Job]: Field extends 'body'
+    ? Job[keyof Job & 'queue'] extends { send(body: infer Given): unknown }
+      ? Given
+      : unknown
+    : Field extends 'children'
+      ? readonly CheckedFlowJob<Extract<Job[Field], readonly unknown[]>[number]>[] | undefined
+      : Field extends keyof FlowJob
+        ? Job[Field]
+        : never
+}
+
 /** The result of `client.flow`. */
 export interface FlowAck {
   /** The id of the root's message. */
@@ -65,17 +81,19 @@ export async function sendFlow(
   const callers = callersTrace()
   const trace = telemetry?.activeTrace?.(callers) ?? callers
   const queues = new Set<string>()
-  const validations = jobs.map(({ job }) => {
-    const { name, schema } = Queue.partsOf(job.queue)
-    if (!queues.has(name)) checkQueueName(name)
-    queues.add(name)
-    builder.add(
-      queueDestination(name),
-      withChildCount(encodeChecked(job.body, job, trace), job),
-      attributesOf(job, false),
-    )
-    return schema && validateOutgoing(schema, job.body, `the job for the queue '${name}'`)
-  })
+  const validations = jobs.map(({ job }, index) =>
+    namingJob(index, () => {
+      const { name, schema } = Queue.partsOf(job.queue)
+      if (!queues.has(name)) checkQueueName(name)
+      queues.add(name)
+      builder.add(
+        queueDestination(name),
+        withChildCount(encodeChecked(job.body, job, trace), job),
+        attributesOf(job, false),
+      )
+      return schema && validateOutgoing(schema, job.body, `the job for the queue '${name}'`)
+    }),
+  )
   if (builder.length > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
   if (queues.size > limits.frameTopicsMax) throw tooLarge(`${limits.frameTopicsMax} queues`)
   const keys = jobs.flatMap(({ job }) => job.key ?? [])
@@ -89,17 +107,32 @@ type PlacedJob = JobShape & { readonly job: FlowJob }
 
 /** Validates a tree, and appends its jobs to `jobs` in depth-first order. */
 function flatten(job: FlowJob, depth: number, jobs: PlacedJob[]): PlacedJob[] {
-  if (!isOptions(job)) throw new MeshError('Validation', 'a job of a flow must be an object with a queue and a body')
-  rejectUnknown('a job of a flow', job, JOB_FIELDS)
-  const { children = [], onChildFailure = 'fail' } = job
-  if (!Array.isArray(children)) throw new MeshError('Validation', 'children must be an array of jobs')
-  if (onChildFailure !== 'fail' && onChildFailure !== 'continue')
-    throw new MeshError('Validation', "onChildFailure must be 'fail' or 'continue'")
+  namingJob(jobs.length, () => checkFields(job))
+  const { children = [], onChildFailure } = job
   if (depth === limits.flowLevelsMax) throw tooLarge(`${limits.flowLevelsMax} levels, or contains itself`)
   if (jobs.length === limits.jobsPerFlowMax) throw tooLarge(`${limits.jobsPerFlowMax} jobs`)
   jobs.push({ job, depth, continues: onChildFailure === 'continue' })
   for (const child of children) flatten(child, depth + 1, jobs)
   return jobs
+}
+
+function checkFields(job: FlowJob): void {
+  if (!isOptions(job)) throw new MeshError('Validation', 'a job must be an object with a queue and a body')
+  rejectUnknown('a job', job, JOB_FIELDS)
+  const { children = [], onChildFailure = 'fail' } = job
+  if (!Array.isArray(children)) throw new MeshError('Validation', 'children must be an array of jobs')
+  if (onChildFailure !== 'fail' && onChildFailure !== 'continue')
+    throw new MeshError('Validation', "onChildFailure must be 'fail' or 'continue'")
+}
+
+/** Adds the job's number in depth-first order to the errors of `action`, as a node does with its own errors. */
+function namingJob<T>(index: number, action: () => T): T {
+  try {
+    return action()
+  } catch (cause) {
+    if (!(cause instanceof MeshError)) throw cause
+    throw new MeshError(cause.code, `job ${index + 1} of the flow: ${cause.message}`, { cause })
+  }
 }
 
 function withChildCount(message: Uint8Array, { children }: FlowJob): Uint8Array {

@@ -11,11 +11,11 @@ import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
-import { type FlowStatus, readFlow } from '../message/flow-reads.ts'
+import { type FlowStatus, readFlow, readStateInFlow, type SendQuery, type StateInFlow } from '../message/flow-reads.ts'
 import type { Body } from '../message/message.ts'
 import { type StandardSchema, validateBody } from '../message/schema.ts'
 import type { Session } from '../session.ts'
-import { readId } from './find.ts'
+import { readId, readPublishId } from './find.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 
 /** The pause before `queue.result` repeats its query after a retryable error, milliseconds. */
@@ -149,11 +149,22 @@ export class JobQueries {
 
   async flowOf(id: string, options: CallOptions | undefined): Promise<FlowStatus | undefined> {
     rejectUnknown('flowOf', options, ['signal'], 'second')
-    const { machineVersion, requests, settles } = this.#session
+    const { machineVersion, settles } = this.#session
     const signal = options?.signal
     await machineVersion.until(FLOWS_VERSION, 'flows', this.#settings.publishTimeoutMs, signal)
     const job = { ...this.#read(id), queue: this.queue, idPrefix: settles.idPrefix }
-    return await readFlow((what, fields) => requests.query(what, { ...fields, consistent: true }, { signal }), job)
+    return await readFlow(this.#consistently(signal), job)
+  }
+
+  /** Returns the state that a job has in its flow. A flow knows its ended jobs until it ends itself. */
+  async stateInFlow(id: string, signal: AbortSignal | undefined): Promise<StateInFlow | undefined> {
+    const { idPrefix } = this.#session.settles
+    if (!this.#session.machineVersion.isInForce(FLOWS_VERSION) || readPublishId(id, idPrefix)) return undefined
+    return await readStateInFlow(this.#consistently(signal), { ...this.#read(id), queue: this.queue, idPrefix })
+  }
+
+  #consistently(signal: AbortSignal | undefined): SendQuery {
+    return (what, fields) => this.#session.requests.query(what, { ...fields, consistent: true }, { signal })
   }
 
   async #idOf(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<string> {
@@ -213,7 +224,7 @@ export class JobQueries {
   }
 }
 
-function isDedupId(selector: MessageSelector): selector is Exclude<MessageSelector, string> {
+export function isDedupId(selector: MessageSelector): selector is Exclude<MessageSelector, string> {
   return Object(selector).dedupId !== undefined
 }
 

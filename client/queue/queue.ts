@@ -22,6 +22,7 @@ import type { FlowStatus } from '../message/flow-reads.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import { checkSchema, type StandardSchema } from '../message/schema.ts'
+import type { Exactly } from '../message/topic.ts'
 import { type BatchResult, type PublishBatchOptions, publishBatch, type SendBatchMessage } from '../publish/batch.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
@@ -32,7 +33,7 @@ import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
 import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
 import type { FlowHandler, Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
-import { type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
+import { isDedupId, type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
@@ -151,9 +152,18 @@ export class Queue<
   ): Queue<T, Given, R, P, RGiven, PGiven> {
     checkSchema('returning', result)
     checkSchema('returning', progress)
-    const queue = new Queue<T, Given, R, P, RGiven, PGiven>(this.name, this.#schema, this.#session, this.#settings)
+    const queue = this.copy(this.#schema, this.#settings)
     queue.#jobSchemas = { result, progress }
     return queue
+  }
+
+  /**
+   * Returns another handle of the same class.
+   *
+   * @internal
+   */
+  protected copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
+    return new Queue(this.name, schema, this.#session, settings)
   }
 
   /**
@@ -348,8 +358,8 @@ export class Queue<
    * no result in time, and with `NotFound` if there is no such queue. Rejects with `NoResult` if the message has left
    * the queue without a result, or if its result was deleted before the call.
    */
-  async result<R = Output>(id: MessageSelector, options?: ResultOptions): Promise<R> {
-    return (await this.#jobs().result(id, options)) as R
+  async result<R = Output>(id: MessageSelector, options?: ResultOptions): Promise<Exactly<R>> {
+    return (await this.#jobs().result(id, options)) as Exactly<R>
   }
 
   /**
@@ -357,13 +367,13 @@ export class Queue<
    * message is waiting in the queue, or if the queue has no result for it. The read is linearizable. Rejects with
    * `NotFound` and `Precondition` like `result`.
    */
-  async job<R = Output>(id: MessageSelector, options?: CallOptions): Promise<Job<R, Progress> | undefined> {
+  async job<R = Output>(id: MessageSelector, options?: CallOptions): Promise<Job<Exactly<R>, Progress> | undefined> {
     return await this.#jobs().get(id, options)
   }
 
   /**
    * Returns the state of a job, without waiting. It works in any queue, but only one with the setting `results` knows
-   * its completed jobs. Rejects with `NotFound` if there is no such queue.
+   * its completed jobs, apart from those of a flow that has not ended. Rejects with `NotFound` if there is no such queue.
    */
   async status(id: MessageSelector, options?: CallOptions): Promise<JobStatus<Output, Progress>> {
     return await statusOf(this.#jobs(), id, options, this.#session, this.#settings)
@@ -373,15 +383,17 @@ export class Queue<
    * Returns the flow that a job of this queue belongs to, as a tree from its root, with the state of each job. Undefined
    * if the message is not part of a flow, or the flow has ended.
    */
-  async flowOf(id: string, options?: CallOptions): Promise<FlowStatus | undefined> {
-    return await this.#jobs().flowOf(id, options)
+  async flowOf(id: MessageSelector, options?: CallOptions): Promise<FlowStatus | undefined> {
+    if (!isDedupId(id)) return await this.#jobs().flowOf(id, options)
+    const root = await this.status(id, options)
+    return root.id === undefined ? undefined : await this.#jobs().flowOf(root.id, options)
   }
 
   /**
    * Lists running jobs, and then the latest results, the newest first. The list ends after about 1 MiB of values.
    * Rejects like `job`.
    */
-  async jobs<R = Output>(options?: JobsOptions): Promise<Job<R, Progress>[]> {
+  async jobs<R = Output>(options?: JobsOptions): Promise<Job<Exactly<R>, Progress>[]> {
     return await this.#jobs().list(options)
   }
 

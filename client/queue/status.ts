@@ -1,4 +1,4 @@
-/** Finds the state of one job in its queue, among the queue's results, or among its dead letters. */
+/** Finds the state of one job in its queue, among the queue's results, among its dead letters, or in its flow. */
 import { MeshError } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
@@ -17,7 +17,7 @@ export interface JobStatus<R = Body, P = Body>
   extends Pick<Job<R, P>, 'progress' | 'result' | 'errorName' | 'errorStack' | 'omitted'> {
   /**
    * `blocked`: the job waits for its children in a flow. `unknown`: there is neither the message, nor its result, nor
-   * its dead letter.
+   * its dead letter, nor its flow.
    */
   readonly state: 'waiting' | 'delayed' | 'blocked' | 'running' | 'completed' | 'failed' | 'unknown'
   /** The id of the message, unless the state is `unknown`. */
@@ -26,8 +26,8 @@ export interface JobStatus<R = Body, P = Body>
   readonly attempt?: number
   /** When a delayed job becomes due. */
   readonly dueAt?: Date
-  /** Why the job has failed. */
-  readonly reason?: DeathReason
+  /** Why the job has failed. Only a job of a flow can have the reason `removed`. */
+  readonly reason?: DeathReason | 'removed'
   /** The message of the last error, also while the job waits for a retry. */
   readonly error?: string
 }
@@ -67,7 +67,12 @@ export async function statusOf(
   }
   // A redrive may have returned the message since the first search.
   const returned = await locate(name)
-  return returned === undefined ? { state: 'unknown' } : queuedStatus(returned)
+  if (returned !== undefined) return queuedStatus(returned)
+  if (typeof selector === 'string') {
+    const inFlow = await jobs.stateInFlow(selector, signal)
+    if (inFlow !== undefined) return { ...inFlow, id: selector }
+  }
+  return { state: 'unknown' }
 }
 
 function queuedStatus({ id, state, attempt, dueAt, lastError }: Listed): JobStatus {

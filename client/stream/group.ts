@@ -55,7 +55,14 @@ export interface GroupLag {
  * The handle of a group, returned by `stream.group(name)`. A group is a queue named `<stream>.<name>` that reads its
  * messages from the stream. Its consumers share them, and all settings and calls of a queue apply.
  */
-export class Group<T = Body, Given = T> extends Queue<T, Given> {
+export class Group<
+  T = Body,
+  Given = T,
+  Output = Body,
+  Progress = Body,
+  OutputGiven = Output,
+  ProgressGiven = Progress,
+> extends Queue<T, Given, Output, Progress, OutputGiven, ProgressGiven> {
   readonly #calls: StreamCalls
   readonly #session: Session
 
@@ -64,6 +71,20 @@ export class Group<T = Body, Given = T> extends Queue<T, Given> {
     this.#calls = new StreamCalls(stream, session, settings)
     this.#session = session
     session.handleKinds.addGroup(stream, name)
+  }
+
+  /** Returns a handle of the same group whose jobs have typed results and progress, like `queue.returning`. */
+  override returning<R = Body, P = Body, RGiven = R, PGiven = P>(
+    result?: StandardSchema<R, RGiven>,
+    progress?: StandardSchema<P, PGiven>,
+  ): Group<T, Given, R, P, RGiven, PGiven> {
+    return super.returning(result, progress) as Group<T, Given, R, P, RGiven, PGiven>
+  }
+
+  /** @internal */
+  protected override copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
+    const stream = this.#calls.name
+    return new Group(stream, this.name.slice(stream.length + 1), this.#session, settings, schema)
   }
 
   /**

@@ -33,7 +33,7 @@ export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
 export type JobHandler<T = unknown, R = unknown, P = unknown> = (message: JobMessage<T, P>) => R | PromiseLike<R>
 
 /** A `JobHandler` that may also read the results of its job's children. */
-export type FlowHandler<T = unknown, R = unknown, P = unknown> = (message: FlowMessage<T, P>) => R | PromiseLike<R>
+export type FlowHandler<T = unknown, R = unknown, P = unknown> = (message: FlowMessage<T, P, R>) => R | PromiseLike<R>
 
 /** Options of `subscription.close`. */
 export interface CloseOptions {

@@ -1,5 +1,6 @@
 /** Flows, as users of the SDK see them. */
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
 import type { Client, FlowJob, Queue } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 
@@ -80,8 +81,8 @@ it.each<[string, RegExp, FlowJob]>([
   ['Validation', /only the root/, page(1, { dedupId: 'a' })],
   ['Validation', /delayMs/, page(1, { delayMs: 5, children: [page(2)] })],
   ['Validation', /onChildFailure/, page(1, { onChildFailure: 'ignore' as never })],
-  ['Validation', /queueName/, { queueName: 'pages' } as never],
-  ['Validation', /queue/, { body: 1 } as never],
+  ['Validation', /job 3 of the flow.*queueName/, { queueName: 'pages' } as never],
+  ['Validation', /job 3 of the flow.*queue/, { body: 1 } as never],
   ['Validation', /must be an object/, null as never],
   ['PayloadTooLarge', /32 levels/, chain(32)],
   ['PayloadTooLarge', /10000 jobs/, page(1, { children: Array(9_998).fill(page(1)) })],
@@ -170,4 +171,52 @@ it('follows a child that is moved', async () => {
   await pages.delete()
   await (await take(client.queue('other'))).ack({ result: 'one' })
   expect(await (await take(reports)).childResults!()).toEqual(['one'])
+})
+
+it('gives the status of ended children whose queue keeps no results', async () => {
+  const { ids } = await report([page(1), page(2)], { onChildFailure: 'continue' })
+  await (await take(pages)).ack()
+  await pages.remove(ids[2]!)
+  expect(await pages.status(ids[1]!)).toEqual({ state: 'completed', id: ids[1] })
+  expect(await pages.status(ids[2]!)).toEqual({ state: 'failed', id: ids[2], reason: 'removed' })
+  expect(await reports.status(ids[1]!)).toEqual({ state: 'unknown' })
+})
+
+it('finds a flow by its dedupId, also after its root has failed', async () => {
+  const july = { dedupId: 'july' }
+  expect(await reports.flowOf(july)).toBeUndefined()
+  const { id } = await report([page(1)], july)
+  expect(await reports.flowOf(july)).toMatchObject({ id, state: 'blocked' })
+  await (await take(pages)).reject()
+  expect(await reports.flowOf(july)).toMatchObject({ id, state: 'failed' })
+})
+
+it("validates children's results with a schema", async () => {
+  await report([page(1), page(2)])
+  for (const result of [1, '2']) await (await take(pages)).ack({ result })
+  const parent = await take(reports)
+  const numbers = await parent.childResults!(z.coerce.number())
+  expectTypeOf(numbers).toEqualTypeOf<number[]>()
+  expect(numbers).toEqual([1, 2])
+  await expect(parent.childResults!(z.number())).rejects.toThrow('the result of children[1] does not fit')
+})
+
+it('checks the type of each body against the handle of its queue', async () => {
+  const sizes = client.queue('pages', z.array(z.enum(['a4', 'a5'])))
+  const months = client.queue('reports', z.number())
+  await client.flow({
+    queue: months,
+    body: 7,
+    onChildFailure: 'continue',
+    children: [page(1), { queue: sizes, body: ['a4'], children: [1, 2].map((body) => ({ queue: months, body })) }],
+  })
+  const wrong = [
+    // @ts-expect-error: the root's body is not a number
+    () => client.flow({ queue: months, body: 'july' }),
+    // @ts-expect-error: the child's body is not a list of sizes
+    () => client.flow({ queue: months, body: 7, children: [{ queue: sizes, body: 7 }] }),
+    // @ts-expect-error: the option is named maxAttempts
+    () => client.flow({ queue: months, body: 7, children: [{ queue: 'pages', body: 7, attempts: 3 }] }),
+  ]
+  for (const send of wrong) await expect(send()).rejects.toMatchObject({ code: 'Validation' })
 })

@@ -103,3 +103,36 @@ it('answers for a queue whose dead letters go to a stream', async () => {
   expect(await jobs.status(byDedupId)).toMatchObject({ state: 'failed' })
   expect(await jobs.status({ dedupId: 'other' })).toEqual({ state: 'unknown' })
 })
+
+it('answers more calls at once than a node accepts queries', async () => {
+  const { id } = await jobs.send(1)
+  const statuses = await Promise.all(Array.from({ length: 1_200 }, () => jobs.status(id)))
+  expect(new Set(statuses.map(({ state }) => state))).toEqual(new Set(['waiting']))
+})
+
+it('keeps the type of a result in assignments and acknowledgements', async () => {
+  const typed = jobs.returning<string>()
+  await typed.consume(async (message) => {
+    // @ts-expect-error: the result must be a string
+    await message.ack({ result: 7 })
+    return ''
+  })
+  const { id } = await typed.send(1)
+  // @ts-expect-error: the variable's type does not replace that of the handle
+  const result: number = await typed.result(id)
+  const generic = <R>(): Promise<R> => jobs.result<R>(id)
+  expect([result, await generic<number>()]).toEqual([7, 7])
+})
+
+it('returning keeps a group a group, whose messages show their offsets', async () => {
+  const orders = client.stream('shop.orders')
+  await orders.declare({ retention: 'forever' })
+  const group = orders.group('billing').returning(z.coerce.number())
+  await group.declare({ results })
+  const { id } = await orders.append('paid', 1)
+  expect(await group.lag()).toMatchObject({ messages: 1 })
+  const message = await take(group)
+  expect(JSON.parse(JSON.stringify(message))).toMatchObject({ partition: 0, offset: 0 })
+  await message.ack({ result: '7' })
+  expect(await group.result(id)).toBe(7)
+})
