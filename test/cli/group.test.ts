@@ -92,6 +92,16 @@ it('shows the lag of a consumer group, as the metrics do', async () => {
   expect(metrics).toMatch(/^meshmq_group_lag_messages\{stream="orders",consumer_group="billing".*\} 3$/m)
 })
 
+it('tells apart groups of several kinds that have one name', async () => {
+  const offsets = [{ stream: 'orders', partition: 0, offset: 1, metadata: '' }]
+  await RawClient.of(client).command({ type: 'commitOffsets', group: 'twin', member: '', generation: -1, offsets })
+  await orders.group('twin').declare()
+  expect((await linesOf('ls')).join('\n')).toMatch(/KIND\norders twin 4 .* sdk\norders twin 3 .* kafka$/)
+  expect(await linesOf('lag', 'orders', 'twin', '--kind', 'kafka')).toContain('lag 3')
+  expect((await mesh('group', 'lag', 'orders', 'twin', '--kind', 'redis')).stderr).toContain('of the kind redis')
+  expect((await mesh('group', 'seek', 'orders', 'twin', '--from', 'new')).stderr).toContain("this is the SDK's")
+})
+
 it("shows a rebalance of Kafka's consumer protocol with the states of release 0.3.0", async () => {
   const [raw, group] = [RawClient.of(client), 'shipping']
   const offsets = [{ stream: 'orders', partition: 0, offset: 1, metadata: '' }]

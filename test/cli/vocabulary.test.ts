@@ -47,3 +47,29 @@ it('tables say "in flight", while --sort and JSON keep "unsettled"', async () =>
   expect((await cli('top --sort nothing')).stderr).toContain('ready, in-flight')
   expect((await cli('message ls b --newest-first')).stdout).toMatch(/newer.*older/s)
 })
+
+it('a flag for a boolean setting needs no value', async () => {
+  const { cli, client } = await start()
+  await cli('queue declare q --single-active --durable true')
+  expect(await client.queue('q').stats()).toMatchObject({ singleActive: true })
+})
+
+it('job takes --dedup-id, like message', async () => {
+  const { cli, client } = await start()
+  await client.queue('q').declare({ results: { ttlMs: 3_600_000 } })
+  const { id } = await client.flow({ queue: 'q', body: 1, dedupId: 'july', children: [{ queue: 'q', body: 2 }] })
+  expect((await cli('job flow q --dedup-id july')).stdout).toContain(`${id}  q  blocked`)
+  await client.queue('q').consume(() => 7)
+  expect(JSON.parse((await cli('job result q --dedup-id july --json')).stdout)).toEqual({ dedupId: 'july', result: 7 })
+  for (const command of ['status', 'show'])
+    expect((await cli(`job ${command} q --dedup-id july`)).stdout).toContain('state: completed')
+})
+
+it("a duplicate append and a group's message show their offsets", async () => {
+  const { cli, client } = await start()
+  await client.stream('s').declare({ retention: 'forever' })
+  await client.stream('s').group('g').declare()
+  const { id } = await client.stream('s').append('a', 1, { dedupId: 'd' })
+  expect((await cli('stream append s a 1 --dedup-id d')).stdout).toBe(`published before as ${id} at 0:0\n`)
+  expect(JSON.parse((await cli('queue receive s.g --json')).stdout)).toMatchObject({ partition: 0, offset: 0 })
+})

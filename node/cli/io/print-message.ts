@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { type Command, Option } from 'commander'
-import type { StoredMessage, StreamMessage } from '../../../client/index.ts'
+import type { Message, StoredMessage, StreamMessage } from '../../../client/index.ts'
 import { isJson } from './body.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
 import { escapeControls } from './terminal-text.ts'
@@ -18,10 +18,12 @@ export interface PrintOptions {
 }
 
 /** Prints a delivered or a peeked message. */
-export type PrintMessage = (message: StoredMessage) => Promise<void>
+export type PrintMessage = (message: Printable) => Promise<void>
+
+type Printable = StoredMessage & Pick<Message, 'partition' | 'offset'>
 
 const JSON_FIELDS =
-  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor and deadLetters if there are any'
+  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor, partition, offset and deadLetters if there are any'
 
 export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Command {
   return command
@@ -45,9 +47,16 @@ export function printerOf({ json, raw }: PrintOptions): PrintMessage {
   return raw ? printRaw : printAsText
 }
 
-function printAsText(message: StoredMessage): Promise<void> {
-  const { id, key, correlationId, attempt, headers } = message
-  const details = describeDetails(headers, { id, key, correlationId, attempt: attempt > 1 ? attempt : undefined })
+function printAsText(message: Printable): Promise<void> {
+  const { id, key, correlationId, attempt, headers, partition, offset } = message
+  const details = describeDetails(headers, {
+    id,
+    key,
+    correlationId,
+    attempt: attempt > 1 ? attempt : undefined,
+    partition,
+    offset,
+  })
   return printLine(`${message.topic} ${describeBody(bodyOf(message))}${details}`)
 }
 
@@ -99,17 +108,18 @@ export function describeDetails(
   return lines.map((line) => `\n  ${escapeControls(line)}`).join('')
 }
 
-function printAsJson(message: StoredMessage): Promise<void> {
+function printAsJson(message: Printable): Promise<void> {
   return printJson(messageAsJson(message))
 }
 
 /** The fields that `--json` prints. */
-export function messageAsJson(message: StoredMessage): object {
+export function messageAsJson(message: Printable): object {
   const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
   const body = bodyOf(message)
   const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
-  return { ...fields, ...deadLetters, scheduledFor: message.scheduledFor }
+  const { scheduledFor, partition, offset } = message
+  return { ...fields, ...deadLetters, scheduledFor, partition, offset }
 }
 
 /**

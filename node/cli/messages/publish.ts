@@ -326,7 +326,7 @@ async function printResult(result: Published, hint: string | undefined, { count,
   if (json) return printJson({ published, lastId, partition, offset })
   const place = offset === undefined ? '' : ` at ${partition}:${offset}`
   if (count > 1 || lines) await printLine(`published ${published} messages`)
-  else await printLine(published === 0 ? `published before as ${lastId}` : `published ${lastId}${place}`)
+  else await printLine(published === 0 ? `published before as ${lastId}${place}` : `published ${lastId}${place}`)
   if (hint !== undefined && published > 0) printNote(hint)
 }
 

@@ -6,12 +6,14 @@ import { MeshError } from '../../../wire/errors.ts'
 import { GROUP_KINDS, type GroupKind } from '../../../wire/model/management/groups.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
-import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { collect } from '../io/parse.ts'
 import { addStartOptions, type StartOptions, startOf } from '../io/stream-start.ts'
 import { addReadOptions } from './queue.ts'
 
-type Flags = SessionOptions & { readonly [Flag in 'json' | 'local' | 'yes' | 'dryRun']?: boolean }
+type Flags = SessionOptions & { readonly [Flag in 'json' | 'local' | 'yes' | 'dryRun']?: boolean } & {
+  readonly kind?: GroupKind
+}
 
 export function addGroupCommands(program: Command): void {
   const group = program.command('group').description('manage the consumer groups of streams')
@@ -34,6 +36,7 @@ export function addGroupCommands(program: Command): void {
     .addHelpText('after', example("meshmq group declare orders fraud --match 'orders.paid' --from new"))
   addSessionOptions(declare).action(declareGroup)
   const lag = named('lag', 'show how far a group is behind, in each partition')
+    .addOption(kindOption())
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq group lag orders fraud'))
   addReadOptions(lag).action(showLag)
@@ -41,7 +44,7 @@ export function addGroupCommands(program: Command): void {
     named('seek', 'make a group continue elsewhere'),
     'begin at the oldest message, the last, or the next',
   )
-    .addOption(new Option('--kind <kind>', 'needed if groups of several kinds have this name').choices(GROUP_KINDS))
+    .addOption(kindOption())
     .option('--dry-run', 'only show how the lag would change')
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--json', 'print a JSON object')
@@ -60,15 +63,21 @@ Examples:
   )
 }
 
+function kindOption(): Option {
+  return new Option('--kind <kind>', 'needed if groups of several kinds have this name').choices(GROUP_KINDS)
+}
+
 /** Converts the stats of a stream group's queue to the row that `meshmq group` prints. */
 function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly group: GroupStats }) {
   const { stream, oldestMs, ...rest } = group
-  return { stream, group: queue.slice(stream.length + 1), queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers }
+  const name = queue.slice(stream.length + 1)
+  return { stream, group: name, queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers, kind: 'sdk' }
 }
 
 /** Converts a Kafka or Redis consumer group to a row of the output, which has a `state` in place of a `queue`. */
 function consumerGroupRowOf({ oldestMs, members, ...stats }: ConsumerGroupStats) {
-  return { ...stats, lagMs: ageOf(oldestMs), consumers: members }
+  const kind = stats.unsettled === undefined ? 'kafka' : 'redis'
+  return { ...stats, lagMs: ageOf(oldestMs), consumers: members, kind }
 }
 
 function ageOf(oldestMs: number | undefined): number {
@@ -103,12 +112,18 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
   if (groups.length + consumerGroups.length === 0)
     return printLine(stream === undefined ? 'no groups' : `no groups of a stream '${stream}'`)
   const rows = groups.map(({ stream, group, lag, lagMs, unsettled, missed, consumers, match }) => {
-    return [stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, match.join(' ')]
+    return [stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, match.join(' '), 'sdk']
   })
-  for (const { stream, group, lag, lagMs, unsettled = '-', missed = '-', consumers } of consumerGroups) {
-    rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, ''])
+  for (const { stream, group, lag, lagMs, unsettled = '-', missed = '-', consumers, kind } of consumerGroups) {
+    rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, '', kind])
   }
-  await printTable(['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH'], rows)
+  const heads = ['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH']
+  // Scripts read the patterns as the rest of the line, so the kind follows them only if names are ambiguous.
+  if (new Set(rows.map(([stream, group]) => `${stream}\0${group}`)).size < rows.length) heads.push('KIND')
+  await printTable(
+    heads,
+    rows.map((row) => row.slice(0, heads.length)),
+  )
 }
 
 function declareGroup(
@@ -124,13 +139,20 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
   const consistent = !options.local
   const [stats, { partitions }] = await withClient(options, async (client) => {
     const handle = client.stream(stream)
+    const { kind } = options
+    const findOther = async () =>
+      (await consumerGroupsOf(client, stream, options)).find(
+        (row) => row.group === name && (!kind || row.kind === kind),
+      )
     const orConsumerGroup = async (error: unknown) => {
       const isMissing = error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Forbidden')
-      const found = isMissing && (await consumerGroupsOf(client, stream, options)).find(({ group }) => group === name)
+      const found = isMissing && (await findOther())
       if (!found) throw error
       return found
     }
-    const group = await handle.group(name).stats({ consistent }).catch(orConsumerGroup)
+    const group =
+      kind && kind !== 'sdk' ? await findOther() : await handle.group(name).stats({ consistent }).catch(orConsumerGroup)
+    if (!group) throw new MeshError('NotFound', `the stream '${stream}' has no group '${name}' of the kind ${kind}`)
     return [group, await handle.stats({ consistent })] as const
   })
   if (!('queue' in stats)) return options.json ? printJson(stats) : printConsumerGroup(stats, partitions)
@@ -154,10 +176,29 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
 }
 
 async function printConsumerGroup(
-  { group, state, consumers, lag, lagMs, missed, offsets, unread }: ReturnType<typeof consumerGroupRowOf>,
+  {
+    group,
+    state,
+    consumers,
+    lag,
+    lagMs,
+    missed,
+    offsets,
+    unread,
+    unsettled,
+    kind,
+  }: ReturnType<typeof consumerGroupRowOf>,
   partitions: StreamStats['partitions'],
 ): Promise<void> {
-  const fields = { state, consumers, lag, seconds: Math.floor(lagMs / 1000), missed: missed ?? '-' }
+  const fields = {
+    state,
+    consumers,
+    lag,
+    seconds: Math.floor(lagMs / 1000),
+    missed: missed ?? '-',
+    'in flight': unsettled ?? '-',
+    kind,
+  }
   await printTable(['GROUP', group], Object.entries(fields), ['GROUP'])
   await printOffsets(offsets, partitions, unread)
 }
@@ -175,16 +216,21 @@ async function printOffsets(
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
 
-async function seekGroup(
-  stream: string,
-  name: string,
-  options: Flags & StartOptions & { readonly kind?: GroupKind },
-): Promise<void> {
+/** Without `--kind`, a seek moves the SDK's group, as in release 0.3.0. The operator may have meant another one. */
+async function noteAmbiguity(client: Client, stream: string, name: string): Promise<void> {
+  const page = await client.admin.groups({ stream, search: name }).catch(() => undefined)
+  const kinds = page?.groups.filter(({ group }) => group === name).map(({ kind }) => kind) ?? []
+  if (kinds.length > 1 && kinds.includes('sdk'))
+    printNote(`groups of several kinds are named '${name}'; this is the SDK's, and --kind chooses another`)
+}
+
+async function seekGroup(stream: string, name: string, options: Flags & StartOptions): Promise<void> {
   const to = startOf(options)
   if (to === undefined) throw new MeshError('Validation', 'a seek needs --from, --offset, --time or --after')
   const { dryRun = false, json, yes } = options
   const result = await withClient(options, async (client) => {
     const group = { stream, group: name, kind: options.kind }
+    if (group.kind === undefined && !json) await noteAmbiguity(client, stream, name)
     if (!dryRun && !yes && process.stdin.isTTY) {
       const { before, after } = await client.admin.seekGroup(group, to, { dryRun: true })
       await confirm(`Change the lag of the group '${name}' of '${stream}' from ${before} to ${after} messages?`)

@@ -9,9 +9,11 @@ import { parseDuration } from '../io/duration.ts'
 import { example, formatBody, printJson, printLine, printTable } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { describeBody } from '../io/print-message.ts'
+import { selectorOf } from './message.ts'
 
 interface JobOptions extends SessionOptions {
   readonly json?: boolean
+  readonly dedupId?: boolean
 }
 
 const DEFAULT_WAIT_MS = 60_000
@@ -20,34 +22,43 @@ export function addJobCommands(program: Command): void {
   const job = program
     .command('job')
     .description('show the progress and the results of jobs')
-    .addHelpText('after', example('meshmq job ls renders', 'The queue needs the setting results, as in results=1h.'))
+    .addHelpText(
+      'after',
+      example(
+        'meshmq job ls renders',
+        "For 'ls', 'show' and 'result' the queue needs the setting results, as in results=1h.",
+      ),
+    )
   const add = (name: string, text: string) =>
     job.command(name).description(text).argument('<queue>', 'name of the queue')
+  const addForJob = (name: string, text: string) =>
+    add(name, text)
+      .argument('<id>', 'id of the message')
+      .option('--dedup-id', 'name the job by the --dedup-id that it was published with')
   const list = add('ls', 'list running jobs with their progress, and the latest results')
     .alias('list')
     .option('--max <n>', 'maximum number of running jobs, and of results', parseInteger(1, LISTED_JOBS_MAX), 20)
     .option('--json', 'print a JSON array')
     .addHelpText('after', example('meshmq job ls renders'))
   addSessionOptions(list).action(listJobs)
-  const show = add('show', 'show the progress, the result or the error of one job, without waiting')
-    .argument('<id>', 'id of the message')
+  const show = addForJob('show', 'show the progress, the result or the error of one job, without waiting')
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job show renders qm2x9k4c-0-40960-17'))
   addSessionOptions(show).action(showJob)
-  const status = add('status', 'show whether a job is waiting, delayed, blocked, running, completed, failed or unknown')
-    .argument('<id>', 'id of the message')
+  const status = addForJob(
+    'status',
+    'show whether a job is waiting, delayed, blocked, running, completed, failed or unknown',
+  )
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job status renders qm2x9k4c-0-40960-17'))
   addSessionOptions(status).action(async (name: string, id: string, options: JobOptions) =>
-    printFields(await withClient(options, (client) => client.queue(name).status(id)), options),
+    printFields(await withClient(options, (client) => client.queue(name).status(selectorOf(id, options))), options),
   )
-  const flow = add('flow', 'show the flow that a job belongs to as a tree, with the state of each job')
-    .argument('<id>', 'id of the message')
+  const flow = addForJob('flow', 'show the flow that a job belongs to as a tree, with the state of each job')
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job flow reports qm2x9k4c-0-40960-17'))
   addSessionOptions(flow).action(showFlow)
-  const result = add('result', 'wait until a job has ended, and print its result; fails if the job has failed')
-    .argument('<id>', 'id of the message')
+  const result = addForJob('result', 'wait until a job has ended, and print its result; fails if the job has failed')
     .option('--wait <duration>', 'how long to wait', parseDuration(1, limits.ageMsMax), DEFAULT_WAIT_MS)
     .option('--json', 'print a JSON object: id and result')
     .addHelpText('after', example('meshmq job result renders qm2x9k4c-0-40960-17 --wait 10m'))
@@ -68,13 +79,17 @@ function summaryOf({ progress, result = progress, error, omitted }: Job): string
 }
 
 async function showJob(name: string, id: string, options: JobOptions): Promise<void> {
-  const job = await withClient(options, (client) => client.queue(name).job(id))
-  if (job === undefined) throw new MeshError('NotFound', `the queue '${name}' neither runs ${id} nor has its result`)
+  const job = await withClient(options, (client) => client.queue(name).job(selectorOf(id, options)))
+  if (job === undefined)
+    throw new MeshError(
+      'NotFound',
+      `the queue '${name}' neither runs ${id} nor has its result; try 'meshmq job status'`,
+    )
   await printFields(job, options)
 }
 
 async function showFlow(name: string, id: string, options: JobOptions): Promise<void> {
-  const root = await withClient(options, (client) => client.queue(name).flowOf(id))
+  const root = await withClient(options, (client) => client.queue(name).flowOf(selectorOf(id, options)))
   if (root === undefined) throw new MeshError('NotFound', `the queue '${name}' has no job ${id} in a flow`)
   await (options.json ? printJson(root) : printLine(treeLines(root, '').join('\n')))
 }
@@ -92,7 +107,9 @@ function printFields(job: object, { json }: JobOptions): Promise<void> {
 }
 
 async function printResult(name: string, id: string, options: JobOptions & { readonly wait: number }): Promise<void> {
-  const result = await withClient(options, (client) => client.queue(name).result(id, { timeoutMs: options.wait }))
-  if (options.json) return printJson({ id, result })
+  const result = await withClient(options, (client) =>
+    client.queue(name).result(selectorOf(id, options), { timeoutMs: options.wait }),
+  )
+  if (options.json) return printJson({ [options.dedupId ? 'dedupId' : 'id']: id, result })
   if (result !== undefined) await printLine(describeBody(result))
 }

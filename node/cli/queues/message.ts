@@ -142,6 +142,6 @@ async function changeMessages(queue: Queue, change: keyof typeof changes, ids: s
   if (missing.length > 0) throw new MeshError('NotFound', `the queue '${queue.name}' ${absent} ${missing.join(', ')}`)
 }
 
-function selectorOf(id: string, { dedupId }: SelectOptions): MessageSelector {
+export function selectorOf(id: string, { dedupId }: SelectOptions): MessageSelector {
   return dedupId ? { dedupId: id } : id
 }

@@ -80,10 +80,14 @@ function addSettingFlags(command: Command): string[] {
     ['--overflow <rule>', 'overflow', 'what a full queue does: reject, drop-oldest or reject-dead-letter'],
     ...all
       .filter((name) => name !== 'maxBytes' && name !== 'overflow')
-      .map((name) => [`--${name.replace(/[A-Z]/g, '-$&').toLowerCase()} <value>`, name] as const),
+      .map((name) => {
+        const value = queueSettings[name].type === 'boolean' ? '[value]' : '<value>'
+        return [`--${name.replace(/[A-Z]/g, '-$&').toLowerCase()} ${value}`, name] as const
+      }),
   ]
   return flags.map(([flag, setting, help]) => {
     const option = new Option(flag, help).argParser((text) => collectSettings(all)(`${setting}=${text}`))
+    if (option.optional) option.preset('true')
     command.addOption(option.hideHelp(help === undefined))
     return option.attributeName()
   })

@@ -36,6 +36,7 @@ const columns = {
   delivered: { head: 'OUT/S', value: ({ rates }: QueueRow) => rates?.delivered ?? '-' },
   settled: { head: 'DONE/S', value: ({ rates }: QueueRow) => rates?.settled ?? '-' },
   age: { head: 'OLDEST', value: ({ oldestAgeMs }: QueueRow) => formatAge(oldestAgeMs) },
+  blocked: { head: 'BLOCKED', value: ({ blocked = 0 }: QueueRow) => blocked },
 } as const
 
 /** How many queues `meshmq top` shows without `--limit` if standard output is not a terminal. */
@@ -72,6 +73,7 @@ Examples:
   $ meshmq top --once --json | jq '.queues[].queue'
 
 IN/S, OUT/S and DONE/S are messages published, delivered and settled per second. Ctrl-C ends the command.
+BLOCKED appears when parents in flows wait for their children.
 Without a terminal it prints the table once.`,
     )
   addSessionOptions(top).action(watchQueues)
@@ -138,7 +140,8 @@ function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOpti
       ? 'no rates yet'
       : `${cluster.published} in/s, ${cluster.settled} done/s, ${cluster.ready} ready, ${cluster.unsettled} in flight`
   const title = `${new Date().toTimeString().slice(0, 8)}  ${total} queues, by ${columnName(sort)}: ${sum}`
-  const all = Object.values(columns)
+  const showsBlocked = sort === 'blocked' || queues.some(({ blocked }) => blocked)
+  const all = Object.values(columns).filter((column) => showsBlocked || column !== columns.blocked)
   const heads = all.map(({ head }) => head)
   const rows = queues.map((row) => all.map(({ value }) => value(row)))
   const width = process.stdout.isTTY && process.stdout.columns
