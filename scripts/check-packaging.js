@@ -194,7 +194,9 @@ function checkMixedTypes() {
   )
   expect(names.includes('Client'), 'the exported types were not found')
   // These need a type argument.
-  const types = names.map((name) => (['BodyFor', 'Exactly', 'SchemaResult'].includes(name) ? `${name}<string>` : name))
+  const types = names.map((name) =>
+    ['BodyFor', 'CheckedFlowJob', 'Exactly', 'ProblemList', 'SchemaResult'].includes(name) ? `${name}<string>` : name,
+  )
   const lines = [
     "import type * as full from 'meshmq'",
     "import type * as client from 'meshmq-client'",
