@@ -208,7 +208,7 @@ export class Requester {
     for (const query of queries) {
       // A query that has to wait is marked too, so that its deadline is reported as a timeout and not as an outage.
       if (!this.#markSent(query.id)) continue
-      if (query.waitMs === undefined) {
+      if ((query.waitMs ?? query.cursor) === undefined) {
         if (this.#openQueries.size >= OPEN_QUERIES_MAX) {
           this.#unsentQueries.push(query)
           continue

@@ -303,3 +303,19 @@ it('The handle of a group deletes no ordinary queue', async () => {
   await orders.group('absent').delete()
   expect(await client.queue('orders.billing').stats()).toMatchObject({ ready: 0 })
 })
+
+it('hundreds of waiting readers do not delay the other queries of their client', async () => {
+  await orders.declare({ retention: 'forever' })
+  const reads = upTo(600).map(async () => {
+    for await (const { body } of orders.read()) return body
+  })
+  await mesh.advance(1)
+  let isAnswered = false
+  void orders.stats().then(() => {
+    isAnswered = true
+  })
+  await mesh.advance(1)
+  expect(isAnswered).toBe(true)
+  await orders.append('a', 7)
+  expect(new Set(await Promise.all(reads))).toEqual(new Set([7]))
+})
