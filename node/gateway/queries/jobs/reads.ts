@@ -65,12 +65,14 @@ export class JobReads {
 
   /** Answers the queries `flow` and `childResults`. The answer is null if the queue has no such job of a flow. */
   async readFlow(
-    { what, name = '', message: id, after = '0' }: Query,
+    { what, name = '', message: id, after = '0', max }: Query,
     sees: (queue: string) => boolean,
   ): Promise<FlowPage | null> {
     if (id === undefined) throw new MeshError('Validation', 'the query names no message')
     if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
-    const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, Number(after))
+    // The position -1 asks for the named job alone.
+    const from = what === 'flow' && max === 1 ? -1 : Number(after)
+    const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, from)
     if (page === undefined) return null
     const jobs: FlowRow[] = []
     for (const { sequence, depth, queue, state, value } of page.jobs) {
