@@ -108,6 +108,39 @@ it('Failures count for a minute, and are a problem from a tenth of the deliverie
   expect((await admin.problems()).failingQueues.total).toBe(0)
 })
 
+it('Rejections are failures and no progress in a queue that deletes its dead letters', async () => {
+  const { admin, filled, repeat } = await setUp()
+  const queue = await filled('deleting', 20, { deadLetter: false })
+  await repeat(async () => (await queue.receive())[0]!.reject())
+  const { stalledQueues, failingQueues } = await admin.problems()
+  expect(stalledQueues.rows).toMatchObject([{ queue: 'deleting', ready: 12 }])
+  expect(failingQueues.rows).toMatchObject([{ queue: 'deleting', failed: failingQueues.rows[0]?.deliveries }])
+})
+
+it('Dropped messages do not hide the failures of a queue', async () => {
+  const { admin, filled, repeat } = await setUp()
+  const queue = await filled('dropping', 2, { maxLength: 2, overflow: 'drop-oldest', deadLetter: false })
+  await repeat(async () => {
+    await (await queue.receive())[0]!.nack()
+    await times(3, (i) => queue.send(i))
+  })
+  expect(await admin.problems()).toMatchObject({ stalledQueues: { total: 1 }, failingQueues: { total: 1 } })
+})
+
+it('Thousands of groups are sampled less often, and once more before the node is idle', async () => {
+  const { mesh, client, admin, filled } = await setUp()
+  const offsets = Array.from({ length: 100 }, (_, i) => ({ stream: `s${i}`, partition: 0, offset: 0, metadata: '' }))
+  await times(100, (i) => client.stream(`s${i}`).declare({ retention: 'forever' }))
+  const raw = RawClient.of(client)
+  await times(90, (i) => raw.command({ type: 'commitOffsets', group: `g${i}`, member: '', generation: -1, offsets }))
+  await mesh.advance(5_000)
+  await filled('late', 1)
+  await mesh.advance(100_000)
+  const [row] = (await admin.problems()).stalledQueues.rows
+  expect(row?.stalledMs).toBeGreaterThanOrEqual(75_000)
+  expect(row?.stalledMs).toBeLessThan(90_000)
+})
+
 it('Limits are listed from 80 % on, the fullest first', async () => {
   const { client, admin, filled } = await setUp(9)
   await filled('near', 8, { maxLength: 10, overflow: 'reject' })

@@ -7,6 +7,12 @@ export const HISTORY_MS = 15 * 60_000
 
 export type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
+export type Depths = Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed' | 'blocked'>
+
+export function depthsOf({ ready, unsettled, delayed, blocked }: Required<Depths>): Depths {
+  return blocked === 0 ? { ready, unsettled, delayed } : { ready, unsettled, delayed, blocked }
+}
+
 /** Appends a sample's row to a rate history, and drops the oldest row if the history then exceeds `HISTORY_MS`. */
 export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   rows.push(row)

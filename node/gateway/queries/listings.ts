@@ -66,6 +66,7 @@ export class Listings {
     ready: ({ ready }) => ready,
     unsettled: ({ unsettled }) => unsettled,
     delayed: ({ delayed }) => delayed,
+    blocked: ({ blocked }) => blocked,
     consumers: ({ consumers }) => consumers,
     published: ({ id }) => this.#rateHistory.ratesOf(id)?.published ?? 0,
     delivered: ({ id }) => this.#rateHistory.ratesOf(id)?.delivered ?? 0,

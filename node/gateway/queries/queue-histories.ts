@@ -4,7 +4,7 @@
  */
 import type { HistoryRow } from '../../../wire/frames/session.ts'
 import type { Machine, QueueView } from '../../machine/index.ts'
-import { type Counters, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
+import { type Counters, type Depths, depthsOf, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
 
 /** The most queues for which the node keeps a history of rates and depths. A full history takes about 20 KB. */
 export const QUEUE_HISTORIES_MAX = 250
@@ -13,7 +13,7 @@ interface Sample {
   /** When the sample was taken, in milliseconds of the monotonic clock. */
   readonly atMs: number
   readonly counters: Counters
-  readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
+  readonly waiting: Depths
 }
 
 interface History {
@@ -100,8 +100,8 @@ function isUnused(history: History | undefined, nowMs: number): boolean {
 }
 
 function sampleOf(queue: QueueView, atMs: number): Sample {
-  const { published, delivered, settled, deadLettered, ready, unsettled, delayed } = queue
-  return { atMs, counters: { published, delivered, settled, deadLettered }, waiting: { ready, unsettled, delayed } }
+  const { published, delivered, settled, deadLettered } = queue
+  return { atMs, counters: { published, delivered, settled, deadLettered }, waiting: depthsOf(queue) }
 }
 
 function rowOf(before: Sample, after: Sample, wallMs: number): HistoryRow {

@@ -9,7 +9,7 @@ import type { Machine, QueueView } from '../../machine/index.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Traffic } from '../traffic.ts'
 import { Progress } from './health/progress.ts'
-import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
+import { type Counters, type Depths, depthsOf, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
 import { QueueHistories } from './queue-histories.ts'
 
 export interface RateHistoryOptions {
@@ -26,10 +26,10 @@ interface Sample {
   readonly atMs: number
   readonly appliedIndex: number
   readonly totals: Counters
-  readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
+  readonly waiting: Depths
   /** The ids of all queues, in the order in which the machine lists them. */
   readonly ids: readonly number[]
-  /** For each queue in `ids`: published, delivered, settled, ended deliveries, and dead letters. */
+  /** For each queue in `ids`: published, delivered, settled, ended deliveries, and failed deliveries. */
   readonly counters: readonly number[]
 }
 
@@ -45,6 +45,8 @@ export class RateHistory {
   /** The rates by queue id, without the queues that had no traffic. Undefined until there are two samples. */
   #rates: ReadonlyMap<number, QueueRates> | undefined
   #isSampling = false
+  /** Whether entries were applied since the last sample of the progress. */
+  #isProgressStale = false
   #isIdle = false
   #isStopped = false
 
@@ -116,16 +118,20 @@ export class RateHistory {
     if (isSame) {
       this.#last = { ...last, atMs }
       this.#rates = new Map()
-      this.#isIdle = true
-      this.#cancel()
+      this.#isIdle = !this.#isProgressStale
+      if (this.#isIdle) this.#cancel()
     } else {
+      this.#isProgressStale = true
       const { sample, rates } = await takeSample(machine, this.#options, last, this.progress)
       this.#last = sample
       this.#rates = rates
     }
     if (last !== undefined) this.#keep(last, this.#last, machine)
     if (!isSame) await inSlices(clock, machine.queues.all(), (queue) => this.#offer(queue))
-    if (!isSame) await runInTimeSlices(clock, this.progress.sample(machine))
+    if (this.#isProgressStale && this.progress.isDue) {
+      this.#isProgressStale = false
+      await runInTimeSlices(clock, this.progress.sample(machine))
+    }
     this.#isSampling = false
   }
 
@@ -168,26 +174,26 @@ async function takeSample(
   const rates = last === undefined ? undefined : new Map<number, QueueRates>()
   const ids: number[] = []
   const counters: number[] = []
-  const waiting = { ready: 0, unsettled: 0, delayed: 0 }
+  const waiting = { ready: 0, unsettled: 0, delayed: 0, blocked: 0 }
   let row = 0
   await inSlices(clock, machine.queues.all(), (queue) => {
-    const { id, published, delivered, settled, deadLettered } = queue
+    const { id, published, delivered, settled, failedDeliveries } = queue
     const ended = delivered - queue.unsettled
     ids.push(id)
-    counters.push(published, delivered, settled, ended, deadLettered)
+    counters.push(published, delivered, settled, ended, failedDeliveries)
     waiting.ready += queue.ready
     waiting.unsettled += queue.unsettled
     waiting.delayed += queue.delayed
+    waiting.blocked += queue.blocked
     if (last === undefined) return
     // Find this queue in the previous sample by scanning forward. Both samples list the queues in the same order,
     // except for deleted queues and for new ones at the end.
     while (row < last.ids.length && last.ids[row] !== id) row++
-    const [wasPublished = 0, wasDelivered = 0, wasSettled = 0, wasEnded = 0, wasDead = 0] = last.counters.slice(
+    const [wasPublished = 0, wasDelivered = 0, wasSettled = 0, wasEnded = 0, wasFailed = 0] = last.counters.slice(
       COUNTERS * row,
       COUNTERS * (row + 1),
     )
-    const acknowledged = Math.max(0, settled - wasSettled - (deadLettered - wasDead))
-    if (ended > wasEnded) progress.countDeliveries(id, ended - wasEnded, Math.max(0, ended - wasEnded - acknowledged))
+    if (ended > wasEnded) progress.countDeliveries(id, ended - wasEnded, Math.max(0, failedDeliveries - wasFailed))
     if (row === last.ids.length) return
     if (published === wasPublished && delivered === wasDelivered && settled === wasSettled) return
     rates?.set(id, {
@@ -196,7 +202,7 @@ async function takeSample(
       settled: perSecond(settled - wasSettled, seconds),
     })
   })
-  return { sample: { atMs, appliedIndex, totals, waiting, ids, counters }, rates }
+  return { sample: { atMs, appliedIndex, totals, waiting: depthsOf(waiting), ids, counters }, rates }
 }
 
 /**

@@ -69,10 +69,11 @@ it('A Redis consumer continues at the offset of a seek, and keeps its pending en
   })
 })
 
-it('Kafka groups of both protocols show their members before any commit, and cannot seek with members', async () => {
+it('Kafka groups of both protocols show their members before any commit, and then allow only a dry run', async () => {
   const { client, admin, raw } = await setUp()
   const [stream, member, userData] = [newKey(), 'm', Buffer.alloc(0)]
   await client.stream(stream).declare({ retention: 'forever', partitions: 3 })
+  await client.stream(stream).append('new', 1)
   const subscription = { topics: [stream], regex: '', matches: [] }
   await raw.command({ type: 'reconcileGroupMember', group: 'modern', member, epoch: 0, subscription, ...joining })
   const { MemberMetadata, MemberAssignment } = kafkajs.AssignerProtocol
@@ -95,7 +96,9 @@ it('Kafka groups of both protocols show their members before any commit, and can
     expect((await admin.group({ stream, group })).memberList).toEqual([
       { id: member, client: 'app', host: '127.0.0.1', partitions },
     ])
-    await expect(admin.seekGroup({ stream, group }, 'first', { dryRun: true })).rejects.toThrow('stop them first')
+    expect(await admin.seekGroup({ stream, group }, 'first', { dryRun: true })).toEqual({ before: 0, after: 1 })
+    await expect(admin.seekGroup({ stream, group }, 'first')).rejects.toThrow('stop them first')
+    expect((await admin.group({ stream, group })).lag).toBe(0)
   }
 })
 

@@ -8,13 +8,16 @@ import type { GroupView, Machine, Positions, QueueView } from '../../../machine/
 
 /** Failed deliveries are remembered for this long. */
 const FAILURES_KEPT_MS = 60_000
+/** The pause after a sample grows with the queues and groups that it has visited, which limits its share of the CPU. */
+const PAUSE_MS_PER_VISIT = 2
+const PAUSE_MS_MAX = 30_000
 
 interface Backlog {
   readonly positions: Positions
   /** When each position got its value. */
   readonly sinceMs: readonly (number | undefined)[]
   /** The number of the last sample that has seen the backlog. */
-  readonly sample: number
+  sample: number
 }
 
 type Failures = Omit<FailingQueue, 'queue'>
@@ -26,6 +29,7 @@ export class Progress {
   /** The recent samples of the queues with failures, by queue id. */
   readonly #failures = new Map<number, (Failures & { readonly atMs: number })[]>()
   #samples = 0
+  #dueMs = Number.NEGATIVE_INFINITY
   #startMs: number | undefined
 
   constructor(clock: Pick<Clock, 'now'>) {
@@ -37,24 +41,39 @@ export class Progress {
     return Math.floor(this.#clock.now() - this.#startMs)
   }
 
+  /** Whether the pause after the last sample is over. */
+  get isDue(): boolean {
+    return this.#clock.now() >= this.#dueMs
+  }
+
   /** Looks at all queues and groups in short steps, and forgets those that are gone. */
   *sample(machine: Machine): Generator<undefined, void> {
     this.#startMs ??= this.#clock.now()
     this.#samples++
-    for (const queue of machine.queues.all()) yield void this.ofQueue(machine, queue)
-    for (const group of machine.health.groups({ hasOffsets: true })) yield void this.ofGroup(group)
+    let visits = 0
+    for (const queue of machine.queues.all()) {
+      this.#observe(queue.id, machine.health.positionsOf(queue))
+      visits++
+      yield
+    }
+    for (const group of machine.health.groups({ hasOffsets: true })) {
+      this.#observe(keyOf(group), group.positions())
+      visits++
+      yield
+    }
+    this.#dueMs = this.#clock.now() + Math.min(PAUSE_MS_MAX, visits * PAUSE_MS_PER_VISIT)
     for (const [key, { sample }] of this.#backlogs) if (sample < this.#samples) this.#backlogs.delete(key)
     for (const id of this.#failures.keys()) yield void this.failuresOf(id)
   }
 
   /** Returns for how long the queue has had a backlog and no progress. Undefined without a backlog. */
   ofQueue(machine: Machine, queue: QueueView): number | undefined {
-    return longest(this.#observe(queue.id, machine.health.positionsOf(queue)))
+    return longest(this.#agesOf(this.#observe(queue.id, machine.health.positionsOf(queue))))
   }
 
   /** Returns for how long each position of the group has had a backlog and the same value. */
   ofGroup(group: GroupView): (number | undefined)[] {
-    return this.#observe(`${group.kind} ${group.stream.id} ${group.name}`, group.positions())
+    return this.#agesOf(this.#observe(keyOf(group), group.positions()))
   }
 
   /** Records the deliveries of a queue that have ended since the previous sample. */
@@ -75,16 +94,35 @@ export class Progress {
     return undefined
   }
 
-  #observe(key: number | string, positions: Positions): (number | undefined)[] {
+  #observe(key: number | string, positions: Positions): Backlog['sinceMs'] {
     if (positions.length === 0) {
       this.#backlogs.delete(key)
       return []
     }
-    const [known, nowMs] = [this.#backlogs.get(key), this.#clock.now()]
+    const known = this.#backlogs.get(key)
+    if (known !== undefined && areEqual(known.positions, positions)) {
+      known.sample = this.#samples
+      return known.sinceMs
+    }
+    const nowMs = this.#clock.now()
     const sinceMs = positions.map((position, i) => (known?.positions[i] === position ? known?.sinceMs[i] : nowMs))
     this.#backlogs.set(key, { positions, sinceMs, sample: this.#samples })
+    return sinceMs
+  }
+
+  #agesOf(sinceMs: Backlog['sinceMs']): (number | undefined)[] {
+    const nowMs = this.#clock.now()
     return sinceMs.map((ms) => (ms === undefined ? undefined : Math.floor(nowMs - ms)))
   }
+}
+
+function keyOf({ kind, stream, name }: GroupView): string {
+  return `${kind} ${stream.id} ${name}`
+}
+
+/** The arrays may have holes, which `every` would skip. */
+function areEqual(a: Positions, b: Positions): boolean {
+  return a.length === b.length && a.findIndex((position, i) => position !== b[i]) < 0
 }
 
 export function longest(times: readonly (number | undefined)[]): number | undefined {
