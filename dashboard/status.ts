@@ -21,6 +21,10 @@ export type NodeStatus = ClusterStatus & Required<Pick<ClusterStatus, AlwaysRepo
 /** Undefined if the user lacks the permission `observe`: the node then reports only its identity. */
 export function statusOf(status: ClusterStatus): NodeStatus | undefined {
   if (status.members === undefined) return undefined
-  // Alarms are shown as faults of the node, on every page. The overview lists the schedules among its problems instead.
-  return { ...status, alarms: status.alarms?.filter((alarm) => !alarm.endsWith(SCHEDULES_WARNING)) } as NodeStatus
+  return { ...status, alarms: status.alarms?.filter(isNodeAlarm) } as NodeStatus
+}
+
+/** Alarms are shown as faults of a node. The overview lists the schedules among its problems instead. */
+export function isNodeAlarm(alarm: string): boolean {
+  return !alarm.endsWith(SCHEDULES_WARNING)
 }

@@ -10,6 +10,8 @@ import { useClient } from '../session.ts'
 
 /** A parent shows this many children at first, and this many more with each click. */
 const CHILDREN_SHOWN = 20
+/** In a larger flow, only the paths to the current message and to the first failure are expanded at first. */
+const EXPANDED_JOBS_MAX = 100
 
 const states: Readonly<Record<FlowStatus['state'], string>> = {
   blocked: 'blocked by children',
@@ -32,7 +34,7 @@ export function FlowTree({ queue, id }: { readonly queue: string; readonly id: s
     <>
       <h2>Flow</h2>
       <ul class="flow">
-        <Branch job={root} current={id} />
+        <Branch job={root} current={id} expanded={expandedIn(root, id)} />
       </ul>
     </>
   )
@@ -44,9 +46,33 @@ function unlessUnavailable(error: unknown): undefined {
   throw error
 }
 
-function Branch({ job, current }: { readonly job: FlowStatus; readonly current: string }) {
+function expandedIn(root: FlowStatus, current: string): ReadonlySet<FlowStatus> {
+  const jobsOf = (job: FlowStatus): FlowStatus[] => [job, ...job.children.flatMap(jobsOf)]
+  const jobs = jobsOf(root)
+  if (jobs.length <= EXPANDED_JOBS_MAX) return new Set(jobs)
+  return new Set([...pathTo(root, ({ id }) => id === current), ...pathTo(root, ({ state }) => state === 'failed')])
+}
+
+/** The jobs from `job` down to the first match that has no match below it. Empty without a match. */
+function pathTo(job: FlowStatus, isMatch: (job: FlowStatus) => boolean): FlowStatus[] {
+  for (const child of job.children) {
+    const path = pathTo(child, isMatch)
+    if (path.length > 0) return [job, ...path]
+  }
+  return isMatch(job) ? [job] : []
+}
+
+interface BranchProps {
+  readonly job: FlowStatus
+  readonly current: string
+  /** The jobs that show their children without a click. */
+  readonly expanded: ReadonlySet<FlowStatus>
+}
+
+function Branch({ job, current, expanded }: BranchProps) {
   const { id, queue, state, reason, children } = job
-  const [most, setMost] = useState(CHILDREN_SHOWN)
+  const [chosen, setMost] = useState<number>()
+  const most = chosen ?? (expanded.has(job) ? CHILDREN_SHOWN : 0)
   const shown = chooseChildren(children, current, most)
   const completed = children.filter((child) => child.state === 'completed').length
   const hasMessage = state !== 'completed' && reason !== 'removed'
@@ -66,12 +92,15 @@ function Branch({ job, current }: { readonly job: FlowStatus; readonly current: 
         <>
           <span class="quiet">
             , {count(completed)} of {count(children.length)} completed
-          </span>
+          </span>{' '}
+          <button type="button" aria-expanded={most > 0} onClick={() => setMost(most > 0 ? 0 : CHILDREN_SHOWN)}>
+            {most > 0 ? 'Collapse' : 'Expand'}
+          </button>
           <ul>
             {shown.map((child) => (
-              <Branch key={child.id} job={child} current={current} />
+              <Branch key={child.id} job={child} current={current} expanded={expanded} />
             ))}
-            {shown.length < children.length && (
+            {most > 0 && shown.length < children.length && (
               <li>
                 <button type="button" onClick={() => setMost(most + CHILDREN_SHOWN)}>
                   Show more ({count(children.length - shown.length)} hidden)

@@ -83,7 +83,7 @@ function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly se
       />
       {target === 'time' && (
         <label>
-          Local time
+          Local time at which messages were stored
           <input type="datetime-local" step={1} {...input} />
         </label>
       )}
@@ -96,6 +96,9 @@ function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly se
       <p class={preview?.isBad ? 'notice bad' : 'notice'} aria-live="polite">
         Dry run: {preview?.text ?? '…'}
       </p>
+      {group.kind === 'kafka' && group.members > 0 && (
+        <p class="notice bad">The group has {counted(group.members, 'member')}. Stop its consumers before the seek.</p>
+      )}
     </>
   )
 }

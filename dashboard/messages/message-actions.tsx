@@ -22,6 +22,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
   const { id, state } = message
   // A queue can hold dead letters with the same id from several queues. Their origins tell them apart.
   const origin = originOf(message)
+  const isParent = state === 'blocked' || message.deadLetters.some(({ child }) => child !== undefined)
   // The message may have moved on since the page showed it.
   const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
     const wasThere = await call
@@ -54,7 +55,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
         <Action
           label="Remove"
           isDangerous
-          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}${state === 'blocked' ? ' Its waiting descendants are deleted too.' : ''}`}
+          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}${isParent ? ' Its waiting descendants are deleted too.' : ''}`}
           run={() =>
             report(queue.remove(id, { origin }), 'The message is removed.', `the message is no longer in ${name}`)
           }

@@ -87,7 +87,8 @@ export function MessageList({ route, queue, state, refresh }: MessageListProps) 
 export function Excerpt({ message, queue }: { readonly message: ListedMessage; readonly queue: string }) {
   const { topic, client, node } = message
   const death = deathOf(message)
-  const error = death === undefined ? message.lastError?.message : (death.error ?? death.reason)
+  const reason = death?.reason === 'length' ? 'dropped at the length limit' : death?.reason
+  const error = death === undefined ? message.lastError?.message : (death.error ?? reason)
   return (
     <>
       <div class="excerpt">

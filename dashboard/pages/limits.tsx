@@ -19,7 +19,12 @@ const columns: readonly Column[] = [
   { label: 'Used', isNumber: true },
   { label: 'Limit', isNumber: true },
   { label: 'Use', isNumber: true },
-  { label: 'Memory', isNumber: true, isMinor: true, title: 'An estimate of what each node needs at the limit' },
+  {
+    label: 'Memory at the limit',
+    isNumber: true,
+    isMinor: true,
+    title: 'An estimate of what each node needs at the limit',
+  },
   { label: '', isNumber: true },
 ]
 

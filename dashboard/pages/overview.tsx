@@ -20,6 +20,7 @@ const columns: readonly Column[] = [
   { label: 'Ready', isNumber: true },
   { label: 'In flight', isNumber: true, isMinor: true },
   { label: 'Delayed', isNumber: true },
+  { label: 'Blocked', isNumber: true, isMinor: true, title: 'Jobs that wait for their children' },
   { label: 'Consumers', isNumber: true, isMinor: true },
   { label: 'Oldest', isNumber: true },
 ]
@@ -47,6 +48,7 @@ export function Overview({ route, status }: PageProps) {
           { label: 'Ready', value: now === undefined ? '–' : count(now.ready) },
           { label: 'In flight', value: now === undefined ? '–' : count(now.unsettled) },
           { label: 'Delayed', value: now === undefined ? '–' : count(now.delayed) },
+          ...(now?.blocked ? [{ label: 'Blocked', value: count(now.blocked) }] : []),
           { label: 'Queues', value: status === undefined ? '–' : count(status.queues) },
           { label: 'Clients here', value: now === undefined ? '–' : count(now.connections) },
           { label: 'Leader', value: status?.leader ?? 'none' },
@@ -57,7 +59,7 @@ export function Overview({ route, status }: PageProps) {
         <section>
           <h2>Longest queues</h2>
           <Table columns={columns}>
-            {page!.queues.map(({ queue, ready, unsettled, delayed, consumers, oldestAgeMs }) => (
+            {page!.queues.map(({ queue, ready, unsettled, delayed, blocked = 0, consumers, oldestAgeMs }) => (
               <tr key={queue}>
                 <td class="name">
                   <a href={linkTo('queues', queue)}>{queue}</a>
@@ -65,6 +67,7 @@ export function Overview({ route, status }: PageProps) {
                 <td class="number">{count(ready)}</td>
                 <td class="number minor">{count(unsettled)}</td>
                 <td class="number">{count(delayed)}</td>
+                <td class="number minor">{count(blocked)}</td>
                 <td class="number minor">{count(consumers)}</td>
                 <td class="number">{duration(oldestAgeMs)}</td>
               </tr>

@@ -51,7 +51,7 @@ export function QueuePage({ route }: PageProps) {
   )
 }
 
-function Activity({ queue: { queue, ready, unsettled, delayed } }: { readonly queue: QueueStats }) {
+function Activity({ queue: { queue, ready, unsettled, delayed, blocked } }: { readonly queue: QueueStats }) {
   const { admin } = useClient()
   const { value: page } = usePoll(() => admin.queuePage({ queue }), 3 * SECOND)
   const { value: history = [] } = usePoll(() => admin.history({ queue }), 3 * SECOND)
@@ -63,6 +63,7 @@ function Activity({ queue: { queue, ready, unsettled, delayed } }: { readonly qu
           { label: 'Ready', value: count(ready) },
           { label: 'In flight', value: count(unsettled) },
           { label: 'Delayed', value: count(delayed) },
+          ...(blocked ? [{ label: 'Blocked', value: count(blocked) }] : []),
           { label: 'Oldest', value: duration(row?.oldestAgeMs) },
           { label: 'In/s', value: rate(row?.rates?.published) },
           { label: 'Settled/s', value: rate(row?.rates?.settled) },

@@ -16,6 +16,7 @@ const sorts = [
   'ready',
   'unsettled',
   'delayed',
+  'blocked',
   'published',
   'delivered',
   'settled',
@@ -29,6 +30,7 @@ const columns: readonly Column[] = [
   { label: 'Ready', sort: 'ready', isNumber: true, title: 'Messages that wait for a consumer' },
   { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered and not acknowledged yet' },
   { label: 'Delayed', sort: 'delayed', isNumber: true, isMinor: true },
+  { label: 'Blocked', sort: 'blocked', isNumber: true, isMinor: true, title: 'Jobs that wait for their children' },
   { label: 'In/s', sort: 'published', isNumber: true, isMinor: true, title: 'Published per second' },
   { label: 'Out/s', sort: 'delivered', isNumber: true, isMinor: true, title: 'Delivered per second' },
   { label: 'Settled/s', sort: 'settled', isNumber: true, isMinor: true, title: 'Acknowledged or rejected per second' },
@@ -85,6 +87,7 @@ function Row({ queue }: { readonly queue: QueueRow }) {
       <td class="number">{count(queue.ready)}</td>
       <td class="number">{count(queue.unsettled)}</td>
       <td class="number minor">{count(queue.delayed)}</td>
+      <td class="number minor">{count(queue.blocked ?? 0)}</td>
       <td class="number minor">{rate(rates?.published)}</td>
       <td class="number minor">{rate(rates?.delivered)}</td>
       <td class="number minor">{rate(rates?.settled)}</td>

@@ -88,6 +88,7 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Retention">
           {`${retentionText(retention)}${hasSeveral && retention !== 'forever' ? ' in each partition' : ''}`}
         </Detail>
+        <Detail label="Compaction">{stream.isCompacted && 'keeps the last message of each key'}</Detail>
         <Detail label="Age limit set by">{policyText(stream.policies, 'ageMs')}</Detail>
         <Detail label="Size limit set by">{policyText(stream.policies, 'bytes')}</Detail>
         <Detail label="Keys">{maxKeys && `${count(stream.keys!)} of ${count(maxKeys)}`}</Detail>

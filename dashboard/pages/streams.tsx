@@ -39,7 +39,10 @@ export function Streams({ route }: PageProps) {
             <td class="name">
               <a href={linkTo('streams', stats.stream)}>{stats.stream}</a>
             </td>
-            <td class="minor">{retentionText(stats.retention)}</td>
+            <td class="minor">
+              {retentionText(stats.retention)}
+              {stats.isCompacted && ', compacted'}
+            </td>
             <td class="number">{count(stats.messages)}</td>
             <td class="number">{bytes(stats.bytes)}</td>
             <td class="number minor">{count(stats.delayed)}</td>

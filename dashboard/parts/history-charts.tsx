@@ -11,7 +11,7 @@ export function HistoryCharts({ history }: { readonly history: readonly HistoryP
   const times = points.map(({ at }) => at)
   const line = (label: string, stat: Exclude<keyof HistoryPoint, 'at'>) => ({
     label,
-    values: points.map((point) => point[stat]),
+    values: points.map((point) => point[stat] ?? 0),
   })
   return (
     <div class="charts">

@@ -2,6 +2,7 @@
 import { bytes, count } from '../format.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
+import { isNodeAlarm } from '../status.ts'
 import { type Column, Table } from './list.tsx'
 import { Failure } from './notice.tsx'
 
@@ -25,7 +26,7 @@ export function NodeResources() {
           <tr key={node}>
             <td class="name">
               {node}
-              {(problem === undefined ? alarms : [problem]).map((text) => (
+              {(problem === undefined ? alarms.filter(isNodeAlarm) : [problem]).map((text) => (
                 <div key={text} class="bad">
                   {text}
                 </div>

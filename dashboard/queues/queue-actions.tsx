@@ -21,6 +21,8 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   // A move skips the unread messages of a group with a TTL, since the TTL would start for those it leaves behind.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
+  const flowNote =
+    blocked > 0 ? ' The waiting descendants of its blocked jobs are deleted too, also in other queues.' : ''
   const may = useMay()
   const mayManage = may('manage') || may('delete', name)
   const queue = useClient().queue(name)
@@ -75,7 +77,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
         <Action
           label="Purge"
           isDangerous
-          question={`Permanently deletes ${counted(ready + delayed + blocked, 'message')} in ${name}. Messages in flight stay.`}
+          question={`Permanently deletes ${counted(ready + delayed + blocked, 'message')} in ${name}. Messages in flight stay.${flowNote}`}
           run={purge}
         />
       )}
@@ -83,7 +85,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
         <Action
           label="Delete queue"
           isDangerous
-          question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled + blocked, 'message')}, and cancels ${counted(consumers, 'consumer')}.`}
+          question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled + blocked, 'message')}, and cancels ${counted(consumers, 'consumer')}.${flowNote}`}
           run={remove}
         />
       )}

@@ -69,6 +69,10 @@ it('An observer sees the members of all kinds of groups, and cannot seek', async
   await page.getByRole('link', { name: 'billing' }).click()
   await page.getByRole('row', { name: `${HTML} m ::1 0 3` }).waitFor()
   expect(await page.getByRole('button', { name: 'Seek' }).count()).toBe(0)
+  const operator = await open('groups/billing?stream=orders')
+  await operator.getByRole('button', { name: 'Seek' }).click()
+  await sees(operator, 'Dry run: the lag would change from 3 to 9 messages.')
+  await sees(operator, 'Stop its consumers')
   await orders.delete()
   await sees(page, 'There is no such group.')
 })
@@ -89,6 +93,9 @@ it('An unbound schedule is a row among the problems, and no alarm of the node', 
   await problems.getByRole('link', { name: 'q6' }).waitFor()
   await problems.getByRole('link', { name: 'nightly' }).click()
   await page.getByRole('heading', { name: 'nightly' }).waitFor()
+  await go(page, 'Nodes')
+  const node = page.getByRole('region', { name: 'Disk and memory' }).getByRole('cell').first()
+  expect(await node.innerText()).toBe('n1')
 })
 
 it('The list of queues has the failures in their column', async () => {

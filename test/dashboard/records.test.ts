@@ -33,6 +33,7 @@ it.each([
   for (let n = 0; n < 45; n++) await client.stream(stream).append('new', `${n}`.padEnd(padding), { key: keyOf(n) })
   const page = await openDashboard(mesh.url('n1'), `streams/${stream}`)
   await shows(page, numbers(44, 25))
+  expect(await page.getByText('the last message of each key').isVisible()).toBe(stream === 'compacted')
   for (const [link, newest, oldest] of [
     ['Older', 24, 5],
     ['Older', 4, 0],

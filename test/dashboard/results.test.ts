@@ -1,5 +1,5 @@
 /** Tests the tab with the results of a queue in the dashboard. */
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { go, sees } from './actions.ts'
@@ -41,4 +41,41 @@ it("A message's page draws its flow as a tree, and leads to a failed child", asy
   await sees(page, 'no data')
   await page.getByRole('button', { name: 'Show more (3 hidden)' }).click()
   await page.locator('.flow').getByText('completed', { exact: true }).waitFor()
+})
+
+it('A large flow is collapsed except for the path to its failure, and the lists count its blocked jobs', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const client = await mesh.client('n1')
+  for (const name of ['parents', 'leaves']) await client.queue(name).declare()
+  const parentOf = <Job>(child: Job) => ({ queue: 'parents', body: 0, children: new Array<Job>(6).fill(child) })
+  const { id } = await client.flow(parentOf(parentOf(parentOf({ queue: 'leaves', body: 0 }))))
+  await (await client.queue('leaves').receive())[0]!.reject()
+  const page = await openDashboard(mesh.url('n1'), `messages/${id}`)
+  await sees(page.locator('.flow'), 'rejected')
+  const jobs = page.locator('.flow li')
+  expect(await jobs.count()).toBe(19)
+  await page.getByRole('button', { name: 'Expand' }).last().click()
+  await jobs.nth(24).waitFor()
+  await go(page, 'Overview')
+  await page.locator('.stats div', { hasText: 'Blocked' }).getByText('40').waitFor({ timeout: 60_000 })
+  await page.getByRole('row', { name: 'parents 0 0 0 40' }).waitFor()
+  await go(page, 'Queues')
+  await page.getByRole('columnheader', { name: 'Failed/min' }).waitFor()
+  await page.getByRole('columnheader').getByText('Blocked').click()
+  await page.locator('tbody tr').first().getByRole('cell', { name: '40', exact: true }).waitFor()
+})
+
+it('Dialogs warn that the descendants of a parent are deleted with it', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const client = await mesh.client('n1')
+  for (const name of ['parents', 'leaves']) await client.queue(name).declare()
+  const flow = { queue: 'parents', body: 0, children: [1, 2].map((body) => ({ queue: 'leaves', body })) }
+  await Promise.all([client.flow(flow), client.flow(flow)])
+  await (await client.queue('leaves').receive())[0]!.reject()
+  const page = await openDashboard(mesh.url('n1'), 'queues/parents?tab=dead')
+  for (const name of ['Purge', 'Delete queue', 'Remove']) {
+    await page.getByRole('button', { name }).click()
+    expect(await page.getByRole('dialog').innerText()).toContain('waiting descendants')
+    await page.getByRole('button', { name: 'Cancel' }).click()
+  }
 })
