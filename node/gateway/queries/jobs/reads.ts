@@ -71,7 +71,7 @@ export class JobReads {
     if (id === undefined) throw new MeshError('Validation', 'the query names no message')
     if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
     // The position -1 asks for the named job alone.
-    const from = what === 'flow' && max === 1 ? -1 : Number(after)
+    const from = what === 'flow' && max === 1 && after === '0' ? -1 : Number(after)
     const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, from)
     if (page === undefined) return null
     const jobs: FlowRow[] = []
