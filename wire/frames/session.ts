@@ -390,6 +390,8 @@ export interface HistoryRow extends QueueRates {
   readonly unsettled: number
   /** Delayed messages in the queue, or in all queues. */
   readonly delayed: number
+  /** Parents that wait for their children, in the queue or in all queues. Absent if there are none. */
+  readonly blocked?: number
   /** Clients of the node that served the query. 0 in the history of a queue. */
   readonly connections: number
 }

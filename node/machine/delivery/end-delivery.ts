@@ -270,5 +270,6 @@ function end(
   // The counters need no update for a deleted queue, since its deletion has already counted its messages as dropped.
   if (queue.deleted) return
   queue.unsettled -= count
+  if (why !== 'acked') queue.failedDeliveries += count
   state.totals[why] += count
 }

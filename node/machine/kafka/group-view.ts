@@ -1,7 +1,6 @@
 /** Describes Kafka groups for operators. */
 import { type PartitionId, splitPartitionId } from '../../../wire/model/kafka/group-assignment.ts'
 import { MEMBERS_LISTED_MAX } from '../../../wire/model/management/groups.ts'
-import { precondition } from '../commands/result.ts'
 import type { GroupSource, GroupView } from '../queries/group-view.ts'
 import { deny } from '../routing/authorize.ts'
 import type { State, Stream } from '../state/state.ts'
@@ -87,8 +86,8 @@ function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
     }),
     checkSeek(session) {
       const denial = deny(state, session, 'read group', name) ?? deny(state, session, 'read stream', stream.name)
-      if (denial !== undefined || group.state === 'empty') return denial ?? { retentionMs: group.retentionMs }
-      return precondition(`the Kafka group '${name}' has members, which would overwrite its offsets; stop them first`)
+      // Only the commit fails while the group has members, so an operator can plan a seek before stopping them.
+      return denial ?? { retentionMs: group.retentionMs }
     },
   }
 }

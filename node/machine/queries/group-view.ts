@@ -26,7 +26,7 @@ export interface GroupView {
   positions(): Positions
   summary(): GroupSummary
   details(): Omit<GroupDetails, keyof GroupSummary>
-  /** Checks that the session can move the group now. Stream groups lack it, since their command has a dry run. */
+  /** Checks that the session may move the group. Stream groups lack it, since their command has a dry run. */
   checkSeek?(session: Session): Rejection | Pick<SeekPlan, 'retentionMs'>
 }
 
@@ -47,12 +47,9 @@ export const streamGroupSource: GroupSource = {
   },
 }
 
-/**
- * An acknowledgement changes both numbers. Either alone would mislead: the first also counts dropped messages, and the
- * second also failed deliveries.
- */
+/** Counts acknowledgements. `settled` would mislead, since it includes rejected, expired and dropped messages. */
 export function positionsOfQueue(queue: QueueView): Positions {
-  return queue.ready === 0 ? [] : [queue.settled - queue.deadLettered, queue.delivered - queue.unsettled]
+  return queue.ready === 0 ? [] : [queue.delivered - queue.unsettled - queue.failedDeliveries]
 }
 
 function viewOf(state: State, group: StreamGroup): GroupView {

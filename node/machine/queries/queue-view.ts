@@ -57,6 +57,11 @@ export class QueueView {
     return this.#queue.deadLettered
   }
 
+  /** Counts the deliveries that ended without an acknowledgement. Only its changes have a meaning. */
+  get failedDeliveries(): number {
+    return this.#queue.failedDeliveries
+  }
+
   /** Dead letters that wait in the queue. */
   get deadLetters(): number {
     let count = 0

@@ -141,6 +141,8 @@ function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue
 function deleteWaitingMessage(state: State, queue: Queue, message: Waiting): undefined {
   removeWaiting(state, queue, message)
   queue.settled++
+  // The delivery has timed out, but is acknowledged after all.
+  queue.failedDeliveries--
   state.totals.acked++
   finishJobs(state, queue, message.range, 'completed')
 }

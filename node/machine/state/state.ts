@@ -502,6 +502,11 @@ export class Queue {
   /** Messages that left this queue as dead letters. */
   deadLettered = 0
   /**
+   * Deliveries that ended without an acknowledgement, for the node's samples. It is not part of the state: no rule reads
+   * it, and it is 0 after a checkpoint is restored. So only its changes have a meaning.
+   */
+  failedDeliveries = 0
+  /**
    * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
    */
   results: QueueResults<Queue, Due> | undefined

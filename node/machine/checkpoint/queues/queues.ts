@@ -87,6 +87,7 @@ const queueColumns = fieldsOf<Queue>()(
     'exclusiveConsumers',
     'results',
     'flowJobs',
+    'failedDeliveries',
     'idleExpiry',
     'asKey',
     'pushedAt',
