@@ -251,6 +251,28 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
+    name: 'parent released early',
+    rule: 'a parent in a flow becomes ready only when all its children have ended',
+    edits: [
+      {
+        file: 'node/machine/delivery/flows/tracking.js',
+        find: 'parent.unfinished > 0',
+        replace: 'parent.unfinished > 1',
+      },
+    ],
+    finder: { workload: 'flows', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['premature'],
+    quick: false,
+  },
+  {
+    name: 'parent left blocked',
+    rule: 'a parent in a flow reacts to the failure of a child',
+    edits: [{ file: 'node/machine/delivery/flows/tracking.js', find: 'flows.due.put(parent)', replace: 'return' }],
+    finder: { workload: 'flows', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['stuck'],
+    quick: false,
+  },
+  {
     name: 'key served twice at once',
     rule: 'messages with the same key are handed out one after the other',
     edits: [
