@@ -154,7 +154,7 @@ function fail(
   let metadata = withFailure(range.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
   state.totals.failed += range.count
-  const maxAttempts = maxAttemptsOf(state, queue, range)
+  const maxAttempts = maxAttemptsOf(state, queue, range, consumer.isSqsReceive)
   // In the default dead-letter queue only a rejection deletes a message, and a failure does not.
   if (maxAttempts !== undefined && failures >= maxAttempts && queue.name !== DEAD_LETTERS) {
     if (wouldOvertake(consumer, firstRow, range)) {
@@ -223,10 +223,21 @@ function ruleOf(state: State, queue: Queue, range: MessageRange): RetryRule | un
   return settingOf(state, queue, 'retry') ?? (maxAttemptsOf(state, queue, range) === undefined ? undefined : {})
 }
 
-/** A message's own `maxAttempts` replaces the queue's, up to an operator's override, unless it is a dead letter here. */
-function maxAttemptsOf(state: State, queue: Queue, { metadata }: MessageRange): number | undefined {
-  if (!metadata?.maxAttempts || metadata.isDead) return settingOf(state, queue, 'maxAttempts')
-  return Math.min(metadata.maxAttempts, state.overrides.of(queue).maxAttempts ?? metadata.maxAttempts)
+/**
+ * A message's own `maxAttempts` replaces the queue's, unless it is a dead letter here. It cannot exceed an operator's
+ * override or policy. In an SQS receive it cannot exceed the queue's either, since the adapter hands out no message
+ * beyond `maxReceiveCount`, and releases it until it becomes a dead letter.
+ */
+function maxAttemptsOf(
+  state: State,
+  queue: Queue,
+  { metadata }: MessageRange,
+  isSqsReceive = false,
+): number | undefined {
+  const ofQueue = settingOf(state, queue, 'maxAttempts')
+  if (!metadata?.maxAttempts || metadata.isDead) return ofQueue
+  const most = isSqsReceive ? ofQueue : (state.overrides.of(queue).maxAttempts ?? queue.policies?.operatorAttemptsMax)
+  return Math.min(metadata.maxAttempts, most ?? metadata.maxAttempts)
 }
 
 /**

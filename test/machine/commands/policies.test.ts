@@ -1,5 +1,6 @@
 /** RabbitMQ's policies. Unless a test needs a large state, a twin is restored from a checkpoint after each entry. */
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import type { Policy, PolicyDefinition } from '../../../wire/model/policies/policy.ts'
@@ -87,6 +88,16 @@ describe('a policy', () => {
     configure('q', { ...quorum, ...declared })
     put('p', '', definition)
     expect(stats('q').maxAttempts).toBe(maxAttempts)
+  })
+
+  it.each([true, false])("limits a message's own maxAttempts only if it is an operator's: %s", (operator) => {
+    const { client, configure, put, send, stats } = policed()
+    configure('q', quorum)
+    put('p', '', { 'delivery-limit': 0 }, { operator })
+    send('q', { maxAttempts: 5 })
+    const { consumer } = client.consume('q')
+    client.settleItems({ consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.failed, ms: 0 })
+    expect(stats('q').delayed).toBe(operator ? 0 : 1)
   })
 
   it('keeps the dead letters of messages whose routing keys were not stored before it', () => {

@@ -4,6 +4,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { policiesOfQueue } from './policies.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
 import { busy, hasKey, hasUnorderedTakes, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
@@ -118,8 +119,10 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
     ({ pattern, settings }) =>
       settings.maxAttempts !== undefined && matches(pattern.split('.'), message.queue.name.split('.')),
   )
-  const maxAttempts =
-    message.maxAttempts && !message.isDead ? Math.min(message.maxAttempts, isOverridden ? ofQueue! : Infinity) : ofQueue
+  const deliveryLimit = Number(policiesOfQueue(model, message.queue)[1]?.definition['delivery-limit'] ?? -1)
+  const ofOperator = deliveryLimit < 0 ? Infinity : deliveryLimit + 1
+  const most = isOverridden || takeOf(model, message) ? (ofQueue ?? Infinity) : ofOperator
+  const maxAttempts = message.maxAttempts && !message.isDead ? Math.min(message.maxAttempts, most) : ofQueue
   const retry = model.settingOf(message.queue, 'retry')
   const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
   // In the default dead-letter queue only a rejection deletes a message, and failures do not.

@@ -246,3 +246,10 @@ describe('the dead letters of takes with batchesKeys', () => {
     expect(take({ queue: DEAD_LETTERS })).toHaveLength(2)
   })
 })
+
+it("does not let a message's own maxAttempts exceed the queue's in receives", () => {
+  const { send, take, settle, counts } = takeScene({ maxAttempts: 1 })
+  send('q', { maxAttempts: 10_000 })
+  settle('release', take())
+  expect([counts().ready, counts('meshmq.dead-letters').ready]).toEqual([0, 1])
+})

@@ -54,6 +54,11 @@ export class AppliedPolicies {
     this.definition = mergeDefinitions(policy?.definition ?? {}, operator?.definition ?? {})
   }
 
+  /** The attempts that the operator policy's delivery limit allows, or infinity. */
+  get operatorAttemptsMax(): number {
+    return limitIn(this.operator?.definition['delivery-limit']) + 1
+  }
+
   /** Combines the policies with the declared settings of their queue. */
   ofQueue(declared: StoredQueueSettings, isExclusive: boolean): Combined<StoredQueueSettings> {
     if (this.#queue?.declared !== declared) {
