@@ -59,7 +59,12 @@ export function applyFlow(
   }
 
   const payer = paysForDisk(state, session.user) ? session.user : ''
-  const flow = new Flow<Queue>(generateId(context.index, context.frame), { session: session.id, sequence }, payer)
+  const flow = new Flow<Queue>(
+    generateId(context.index, context.frame),
+    { session: session.id, sequence },
+    session.user,
+    payer,
+  )
   flow.active = count
   state.flows.add(flow)
   for (const [i, shape] of shapes.entries()) {

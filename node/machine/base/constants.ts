@@ -322,5 +322,11 @@ export const FLOW_WORK_PER_ENTRY_MAX = 16_384
 /** The cost of finding a job's message and taking it out of its list, in the unit of FLOW_WORK_PER_ENTRY_MAX. */
 export const FLOW_MESSAGE_WORK = 64
 
+/**
+ * Results of children may take a user to this multiple of the quota `diskBytes`. The quota itself would be too strict,
+ * since a backlog may fill it, and the flows in that backlog must still be able to finish.
+ */
+export const FLOW_RESULTS_QUOTA_FACTOR = 2
+
 /** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for each job of a new flow. */
 export const FLOW_JOB_ROUTING_COST = 32

@@ -2,7 +2,8 @@
 
 import type { FlowPage, FlowRow } from '../../../wire/model/flows/flow.ts'
 import { isInOwnQueue } from '../delivery/flows/tracking.ts'
-import type { JobId, ReportedValue } from '../state/results.ts'
+import type { ChildResult } from '../state/flows/table.ts'
+import type { JobId } from '../state/results.ts'
 import type { State } from '../state/state.ts'
 
 /** A page ends at this many jobs, or when their results have this many bytes. */
@@ -11,7 +12,7 @@ const PAGE_BYTES_MAX = 1024 * 1024
 
 /** A page of jobs whose results are log positions, which the caller still has to read. */
 export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
-  readonly jobs: (Omit<FlowRow, 'value' | 'omitted'> & { readonly value: ReportedValue | undefined })[]
+  readonly jobs: (Omit<FlowRow, 'value' | 'omitted'> & { readonly value: ChildResult })[]
 }
 
 /**

@@ -456,3 +456,11 @@ it.each<[string, Step]>([
   await parent!.nack({ delayMs: 0 })
   expect(await redis.lpop(parents.name)).toBe('parent')
 })
+
+it('LREM of a child that no worker has taken fails its parent', async () => {
+  const [parents, children] = [sdk.queue(newName()), sdk.queue(newName())]
+  await Promise.all([parents.declare(), children.declare()])
+  await sdk.flow({ queue: parents, body: 'parent', children: [{ queue: children, body: 'child' }] })
+  expect(await redis.lrem(children.name, 1, 'child')).toBe(1)
+  expect(await parents.stats({ consistent: true })).toMatchObject({ ready: 0, deadLettered: 1 })
+})

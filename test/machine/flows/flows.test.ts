@@ -17,6 +17,8 @@ function flowScene(version?: number) {
     send: (children: number, sender = client) =>
       world.apply(flowFrame(sender, 'parents', Array(children).fill('children'))),
     stats: (queue: string) => world.machine.queues.stats(queue)!,
+    results: () =>
+      world.machine.inspect(({ flows }) => [...flows.byId.values()][0]!.jobs.slice(1).map(({ result }) => result)),
     complete(consumer: number, first: number, count: number, bytes: number) {
       const report = { kind: ReportKind.value, session: 1, sequence: 1, value: new Uint8Array(bytes) }
       const item = { consumer, count: 1, outcome: SettleOutcome.accepted, ms: 0, report }
@@ -112,4 +114,27 @@ it.each([[[1, 2]], [[0, 0]], [[0, 2]], [[...Array(33).keys()]]])('rejects the de
 
 it('does not decode a flow in machine version 5', () => {
   expect(codeOf(flowScene(5).send(1))).toBe('Protocol')
+})
+
+it("omits results once their flows' creator has twice the quota diskBytes", () => {
+  const { world, client, send, complete, results } = flowScene()
+  client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'], read: ['#'] }, quotas: { diskBytes: 50_000 } })
+  send(3, world.open({ user: 'ann' }))
+  complete(client.consume('children').consumer, 1, 3, 40_000)
+  expect(results()).toMatchObject([{ bytes: 40_000 }, { bytes: 40_000 }, 'over-quota'])
+})
+
+it.each([
+  [['children'], 'forbidden'],
+  [['children', 'other'], { bytes: 5 }],
+])('with read for %j, the result of a child that was moved to another queue is %j', (read, result) => {
+  const { world, client, send, complete, results } = flowScene()
+  client.control({ type: 'declareQueue', queue: 'other' })
+  client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'], read } })
+  const ann = world.open({ user: 'ann' })
+  send(1, ann)
+  expect(codeOf(ann.control({ type: 'move', queue: 'children', to: 'other' }))).toBe('ok')
+  world.finish()
+  complete(client.consume('other').consumer, 1, 1, 5)
+  expect(results()).toMatchObject([result])
 })

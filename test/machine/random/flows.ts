@@ -28,6 +28,15 @@ export function randomFlows(random: Chooser): MoreFrames {
         ({ group, owner }) => (group ?? owner) === undefined || random.chance(0.02),
       )
       const settle = { kind: 'settle', ...stamp, tag: 1, items: drawSettles(random, session) } as const
+      if (settle.items.length > 0 && queues.length > 0 && random.chance(0.2)) {
+        // As in the SDK, the results go ahead of the transaction that settles their jobs.
+        const items = settle.items.map((item) => ({ ...item, count: 1, outcome: SettleOutcome.reported }))
+        const acks = items.map(({ consumer, firstDelivery }) => ({ consumer, delivery: firstDelivery }))
+        return [
+          { ...settle, items },
+          { kind: 'publish', ...stamp, topics: [`#${random.pick(queues).name}`], acks },
+        ]
+      }
       const next: TestFrame =
         random.chance(0.25) && queues.length > 0
           ? { kind: 'publish', ...stamp, ...drawFlow(random, queues, state.clockMs) }
@@ -65,7 +74,12 @@ function drawSettles(random: Chooser, { consumers }: Session): SettleItem[] {
       count: random.oneOf(1, 1, 3),
       outcome: SettleOutcome[random.oneOf('accepted', 'accepted', 'accepted', 'rejected', 'failed', 'released')],
       ms: random.oneOf(0, 30),
-      report: { kind: ReportKind.value, session: 1, sequence: 1, value: new Uint8Array(random.oneOf(0, 3, 3, 65_537)) },
+      report: {
+        kind: ReportKind.value,
+        session: 1,
+        sequence: 1,
+        value: new Uint8Array(random.oneOf(0, 3, 3, 50_000, 65_537)),
+      },
     }))
 }
 
@@ -76,8 +90,8 @@ function drawCommand(
   queues: readonly Queue[],
 ): ControlCommand {
   if (users.get('flows') === undefined) {
-    const rights = { read: ['#'], write: ['#'], configure: ['#'] }
-    return { type: 'setUser', user: 'flows', rights, quotas: { queuedMessages: 150 } }
+    const rights = { read: random.oneOf(['#'], ['a', 'b.c', 'e']), write: ['#'], configure: ['#'] }
+    return { type: 'setUser', user: 'flows', rights, quotas: { queuedMessages: 150, diskBytes: 20_000 } }
   }
   // The next session belongs to the user with the quota.
   if (user === '' && random.chance(0.05)) return { type: 'closeSession' }
@@ -89,6 +103,8 @@ function drawCommand(
       0.45,
       { type: 'removeMessages', queue, messages },
       { type: 'promoteMessages', queue, messages },
+      { type: 'move', queue, to: random.pick(queues)?.name ?? queue },
+      { type: 'take', queue, max: 4, waitMs: 0, visibilityTimeoutMs: 50 },
       { type: 'redriveMessages', queue, messages },
       { type: 'redriveMessages', queue, messages, to: random.pick(queues)?.name ?? queue },
       {

@@ -11,6 +11,13 @@ export type FlowJobState = (typeof flowJobStates)[number]
 export const flowOutcomes = ['completed', 'removed', 'rejected', 'failed', 'expired', 'length'] as const
 export type FlowOutcome = (typeof flowOutcomes)[number]
 
+/**
+ * Why a flow does not keep a result that a child has reported: its creator may not read the queue to which the child was
+ * moved, or is far above the quota `diskBytes`. Never reorder this list: checkpoints store indexes into it.
+ */
+export const flowOmissions = ['forbidden', 'over-quota'] as const
+export type FlowOmission = (typeof flowOmissions)[number]
+
 /** The child that has made its parent a dead letter. `session` and `sequence` make up the id of its message. */
 export interface FailedChild {
   readonly session: number
@@ -40,7 +47,7 @@ export interface FlowRow {
   /** Empty if the user may not see the queue. */
   readonly queue: string
   readonly state: FlowJobState | FlowOutcome
-  /** Only for `childResults`: the job's result, encoded as a message, or why it is missing (see `JobRow`). */
+  /** Only for `childResults`: the job's result, encoded as a message, or why it is missing (see `JobRow` and `flowOmissions`). */
   readonly value?: Uint8Array
   readonly omitted?: string
 }

@@ -1,8 +1,9 @@
 /**
- * The flows in a checkpoint. The head of a piece is: id | session | sequence | payer. Each row is a job, in depth-first
- * order:
+ * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | payer. Each row is a job, in
+ * depth-first order:
  *
- *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 | result (results.ts) |
+ *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
+ *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
  *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | state | handle
  *
  * The state is present only with a queue, and the handle only if the job is not running:
@@ -12,12 +13,13 @@
 
 import { mayFollow } from '../../../../wire/frames/flow.ts'
 import { defaults, limits } from '../../../../wire/limits.ts'
-import { flowJobStates, flowOutcomes } from '../../../../wire/model/flows/flow.ts'
+import { type FlowOmission, flowJobStates, flowOmissions, flowOutcomes } from '../../../../wire/model/flows/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { chargeFlow, keepResult, setQueue } from '../../delivery/flows/tracking.ts'
 import { entryIndexOf, messagePosition } from '../../entry/entry.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { Flow, type FlowJob } from '../../state/flows/table.ts'
+import type { ReportedValue } from '../../state/results.ts'
 import type { Queue } from '../../state/state.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
@@ -28,14 +30,14 @@ import { readValue, writeValue } from './results.ts'
 export const flowSections = {
   flows: {
     *capture({ state, references, steps }) {
-      for (const { id, session, sequence, payer, jobs } of state.flows.byId.values()) {
+      for (const { id, session, sequence, creator, payer, jobs } of state.flows.byId.values()) {
         const rows: CapturedJob[] = []
         for (const job of jobs) {
           rows.push(captureJob(job))
           if (steps.count()) yield undefined
         }
         yield new ListRows(
-          [id, session, sequence, payer],
+          [id, session, sequence, creator, payer],
           rows.length,
           (row) => rows[row]!,
           (out, job, previous) => writeJob(out, job, previous, references),
@@ -44,8 +46,9 @@ export const flowSections = {
     },
     restore(from, rows, into) {
       const { flows } = into.state
-      const [id, session, sequence, payer] = [from.integer(), from.integer(), from.integer(), from.text()]
-      if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, payer))
+      const [id, session, sequence] = [from.integer(), from.integer(), from.integer()]
+      const [creator, payer] = [from.text(), from.text()]
+      if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, creator, payer))
       for (let row = 0; row < rows; row++) restoreJob(from, flows.byId.get(id)!, into)
     },
   },
@@ -68,7 +71,9 @@ function writeJob(
   out.number(Number(job.continues))
   out.text(job.queueName === previous?.queueName ? '' : job.queueName)
   out.number(job.outcome === undefined ? 0 : 1 + flowOutcomes.indexOf(job.outcome))
-  writeValue(out, job.result, references)
+  const omission = 1 + flowOmissions.indexOf(job.result as FlowOmission)
+  out.number(omission)
+  if (omission === 0) writeValue(out, job.result as ReportedValue | undefined, references)
   for (const number of [job.failedChild, job.nextRemoval, Number(job.slot >= 0), job.queue?.id ?? 0]) out.number(number)
   if (job.queue !== undefined) out.number(flowJobStates.indexOf(job.state))
   if (job.handle !== undefined) writeHandle(out, job.handle)
@@ -83,7 +88,12 @@ function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, q
   const outcome = from.integer()
   if (outcome > 0) job.outcome = present(flowOutcomes[outcome - 1], 'outcome of a job')
   else if (job.parent !== undefined) job.parent.unfinished++
-  keepResult(state, job, readValue(from, references))
+  const omission = from.integer()
+  keepResult(
+    state,
+    job,
+    omission === 0 ? readValue(from, references) : present(flowOmissions[omission - 1], 'omission'),
+  )
   job.failedChild = from.integer()
   job.nextRemoval = from.integer()
   if (from.flag()) state.flows.due.put(job)

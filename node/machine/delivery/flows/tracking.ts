@@ -4,11 +4,13 @@
  */
 
 import { limits } from '../../../../wire/limits.ts'
-import type { FlowJobState, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
+import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
 import { handleOf } from '../../backlog/backlog.ts'
+import type { MessageMetadata } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
-import { type Flow, type FlowJob, flowIdAt } from '../../state/flows/table.ts'
-import type { ReportedValue } from '../../state/results.ts'
+import { FLOW_RESULTS_QUOTA_FACTOR } from '../../base/constants.ts'
+import { deny } from '../../routing/authorize.ts'
+import { type ChildResult, type Flow, type FlowJob, flowIdAt } from '../../state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
 
 type Job = FlowJob<Queue>
@@ -81,10 +83,37 @@ export function finishDeliveredJobs(
   for (let row = firstRow; row < endRow; row++) {
     const job = state.flows.at(queue, open.rangeAt(row, row + 1))
     if (job === undefined) continue
-    if (outcome === 'completed' && isInOwnQueue(job) && job.parent?.queue !== undefined)
-      keepResult(state, job, jobs?.get(open.deliveryAt(row))?.value)
+    if (outcome === 'completed' && isInOwnQueue(job) && job.parent?.queue !== undefined) {
+      const result = jobs?.get(open.deliveryAt(row))?.value
+      const omission =
+        typeof result === 'object' && omissionOf(state, job.flow, queue, open.metadataAt(row), result.bytes)
+      keepResult(state, job, omission || result)
+    }
     finishJob(state, job, outcome)
   }
+}
+
+/** Returns why the flow must not keep the result of a child that has completed in this queue. */
+function omissionOf(
+  state: State,
+  { creator, payer }: Flow<Queue>,
+  queue: Queue,
+  metadata: MessageMetadata | undefined,
+  bytes: number,
+): FlowOmission | undefined {
+  // A move needs only `write` for its target, and must not reveal results that need `read`.
+  if (creator !== '' && isMovedJob(queue, metadata)) {
+    const { owner, name } = queue
+    if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return 'forbidden'
+  }
+  const quota = payer === '' ? undefined : state.users.get(payer)?.quotas.diskBytes
+  const isOver = quota !== undefined && state.usage.diskBytes.of(payer) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
+  return isOver ? 'over-quota' : undefined
+}
+
+/** Whether the job with this metadata was created in another queue than this one. */
+export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefined): boolean {
+  return (metadata?.movedFrom ?? metadata?.deaths.find(({ isFirst }) => isFirst)?.queue ?? name) !== name
 }
 
 /**
@@ -142,7 +171,7 @@ export function setQueue(job: Job, queue: Queue | undefined): void {
   queue.flowJobs.add(job)
 }
 
-export function keepResult(state: State, job: Job, result: ReportedValue | undefined): void {
+export function keepResult(state: State, job: Job, result: ChildResult): void {
   const { flow } = job
   const bytes = typeof result === 'object' ? result.bytes : 0
   const fits = flow.resultBytes + bytes <= limits.flowResultsBytesMax

@@ -16,7 +16,7 @@ import { mergeQueueDefaults } from '../../commands/defaults.ts'
 import { declareQueue } from '../../commands/queues.ts'
 import { isIn, limitExceeded } from '../../commands/result.ts'
 import { endReservation, hasExpired, watchRemoval } from '../../delivery/dispatch.ts'
-import { finishJobs } from '../../delivery/flows/tracking.ts'
+import { finishJobs, isMovedJob } from '../../delivery/flows/tracking.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { transfer } from '../../delivery/redrive.ts'
@@ -304,7 +304,8 @@ export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<
     const found = locate(queue, handle)
     if (found?.is !== 'ready' && found?.is !== 'possiblePoison') continue
     removeWaiting(state, queue, found)
-    finishJobs(state, queue, found.range, 'completed')
+    // A worker acknowledges a job with LREM in the list to which it has moved the job. Any other LREM cancels the job.
+    finishJobs(state, queue, found.range, isMovedJob(queue, found.range.metadata) ? 'completed' : 'removed')
     count++
   }
   state.totals.dropped += count

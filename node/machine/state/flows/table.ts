@@ -5,7 +5,7 @@
 
 import type { JobShape } from '../../../../wire/frames/flow.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { FlowJobState, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
+import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { Heap } from '../../base/heap.ts'
 import { generateId, positionFrame, positionMessage } from '../../entry/entry.ts'
@@ -13,6 +13,8 @@ import type { JobId, LogPosition, ReportedValue } from '../results.ts'
 
 /** The index by message id groups the flows of a session whose first sequences are in one block of this size. */
 const BLOCK_SEQUENCES = 1024
+
+export type ChildResult = ReportedValue | FlowOmission | undefined
 
 export class FlowJob<Queue> implements JobShape {
   readonly flow: Flow<Queue>
@@ -33,7 +35,7 @@ export class FlowJob<Queue> implements JobShape {
   handle: MessageHandle | undefined = undefined
   /** How the job has ended. It changes afterwards only if a redriven job completes. */
   outcome: FlowOutcome | undefined = undefined
-  result: ReportedValue | undefined = undefined
+  result: ChildResult = undefined
   /** The number of children without an outcome. */
   unfinished = 0
   /** The number of the child because of which the job must fail, or 0. */
@@ -74,6 +76,8 @@ export class Flow<Queue> implements JobId {
   readonly id: number
   readonly session: number
   readonly sequence: number
+  /** The user that has created the flow. Empty: none. */
+  readonly creator: string
   /** The user toward whose quotas the results and the jobs without a message count. Empty: none. */
   readonly payer: string
   readonly jobs: FlowJob<Queue>[] = []
@@ -81,10 +85,11 @@ export class Flow<Queue> implements JobId {
   active = 0
   resultBytes = 0
 
-  constructor(id: number, { session, sequence }: JobId, payer: string) {
+  constructor(id: number, { session, sequence }: JobId, creator: string, payer: string) {
     this.id = id
     this.session = session
     this.sequence = sequence
+    this.creator = creator
     this.payer = payer
   }
 }
