@@ -275,6 +275,8 @@ export const limits = {
   flowResultsBytesMax: 64 * 1024 * 1024,
   /** The jobs of all flows. A job that has ended counts until its flow ends. */
   flowJobsMax: 1_000_000,
+  /** The jobs of flows that one log entry visits for a purge or a deletion. Later entries visit the others. */
+  flowJobsPerSweepMax: 16_384,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** The highest `maxAttempts` of a queue or a message. */

@@ -1,10 +1,11 @@
 /** Releases and fails the parents in flows, and removes the descendants of removed parents. */
 
+import { limits } from '../../../wire/limits.ts'
 import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts'
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
-import { finishJob, isBlocked } from '../delivery/flows/tracking.ts'
+import { finishDroppedJobs, finishJob, isBlocked, isDropped } from '../delivery/flows/tracking.ts'
 import { storeChildFailure } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { FlowJob } from '../state/flows/table.ts'
@@ -17,6 +18,7 @@ import { rangeOfHandle, removeWaiting } from './single-messages.ts'
  */
 export function continueFlows(context: ApplyContext): void {
   const { unblocked, due } = context.state.flows
+  sweep(context.state)
   for (let work = 0; work < FLOW_WORK_PER_ENTRY_MAX && due.first !== undefined; ) {
     const job = due.first
     if (job.nextRemoval > 0) work += removeNextDescendant(context.state, job)
@@ -27,6 +29,15 @@ export function continueFlows(context: ApplyContext): void {
     }
   }
   if (unblocked.length > 0) for (const job of unblocked.splice(0)) unblock(context, job)
+}
+
+/** Ends the dropped jobs of the next flows. It visits whole flows, so a purged parent never fails for a purged child. */
+function sweep(state: State): void {
+  for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
+    const jobs = state.flows.nextToSweep()?.jobs ?? []
+    visited += jobs.length
+    finishDroppedJobs(state, jobs)
+  }
 }
 
 /** Enqueues a blocked parent, or dead-letters it if a child has failed. */
@@ -53,7 +64,7 @@ function removeNextDescendant(state: State, removed: FlowJob<Queue>): number {
   const job = removed.flow.jobs[removed.nextRemoval++]!
   if (removed.nextRemoval === removed.end) endRemoval(state, removed)
   const { queue, handle, outcome } = job
-  if (outcome !== undefined || handle === undefined) return 1
+  if (outcome !== undefined || handle === undefined || isDropped(job)) return 1
   removeWaiting(state, queue!, queue!.backlog.find(rangeOfHandle(handle), handle)!)
   state.totals.dropped++
   finishJob(state, job, 'removed')

@@ -1,7 +1,7 @@
 /** Describes the flow that a message belongs to. */
 
 import type { FlowPage, FlowRow } from '../../../wire/model/flows/flow.ts'
-import { isInOwnQueue } from '../delivery/flows/tracking.ts'
+import { isDropped, isInOwnQueue } from '../delivery/flows/tracking.ts'
 import type { ChildResult } from '../state/flows/table.ts'
 import type { JobId } from '../state/results.ts'
 import type { State } from '../state/state.ts'
@@ -37,7 +37,7 @@ export function flowPageOf(
     if (!isWhole && job.parent !== named) continue
     if (jobs.length === PAGE_JOBS_MAX || bytes >= PAGE_BYTES_MAX) return { jobs, continues, next: String(number) }
     const value = isWhole ? undefined : job.result
-    const state = isInOwnQueue(job) ? job.state : job.outcome!
+    const state = isInOwnQueue(job) && !isDropped(job) ? job.state : (job.outcome ?? 'removed')
     jobs.push({ sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value })
     if (typeof value === 'object') bytes += value.bytes
   }

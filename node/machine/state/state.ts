@@ -40,7 +40,7 @@ import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
-import { type FlowJob, Flows } from './flows/table.ts'
+import { Flows, type JobSet } from './flows/table.ts'
 import { Overrides } from './overrides.ts'
 import type { AppliedPolicies } from './policies/applied.ts'
 import { Policies } from './policies/table.ts'
@@ -511,7 +511,7 @@ export class Queue {
    */
   results: QueueResults<Queue, Due> | undefined
   /** The jobs of flows whose messages are in the queue, in an arbitrary order. Undefined if there are none. */
-  flowJobs: Set<FlowJob<Queue>> | undefined
+  flowJobs: JobSet<Queue> | undefined
 
   /** The declared settings, combined with the queue's policies. Overrides are not included. */
   get settingsWithPolicies(): StoredQueueSettings {

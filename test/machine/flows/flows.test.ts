@@ -1,5 +1,5 @@
 /** The rules of flows that clients cannot see. The machine is restored from a checkpoint after every entry. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { ReportKind } from '../../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -80,6 +80,23 @@ it('spreads the failure of many parents over several entries', () => {
   world.finish()
   expect(stats('parents').deadLettered).toBe(300)
 })
+
+it.each(['purgeQueue', 'deleteQueue'] as const)(
+  'spreads %s with many jobs over several entries, and spares later jobs',
+  (type) => {
+    const { flowJobsPerSweepMax } = limits
+    onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax }))
+    Object.assign(limits, { flowJobsPerSweepMax: 2 })
+    const { world, client, send, stats } = flowScene()
+    for (let i = 0; i < 6; i++) send(1)
+    client.control({ type, queue: 'children' })
+    expect(stats('parents')).toMatchObject({ blocked: 5, deadLettered: 1 })
+    client.control({ type: 'declareQueue', queue: 'children' })
+    send(1)
+    world.finish()
+    expect([stats('parents'), stats('children')]).toMatchObject([{ blocked: 1, deadLettered: 6 }, { ready: 1 }])
+  },
+)
 
 it.each([
   [['parents', 'children'], ['children'], 'none'],

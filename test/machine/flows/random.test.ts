@@ -1,7 +1,8 @@
-import { expect, it } from 'vitest'
-import { isInOwnQueue } from '../../../node/machine/delivery/flows/tracking.ts'
+import { expect, it, onTestFinished } from 'vitest'
+import { isDropped, isInOwnQueue } from '../../../node/machine/delivery/flows/tracking.ts'
 import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Queue } from '../../../node/machine/state/state.ts'
+import { limits } from '../../../wire/limits.ts'
 import { flowJobStates, flowOutcomes } from '../../../wire/model/flows/flow.ts'
 import { fc, runs } from '../../support/property.ts'
 import { randomFlows } from '../random/flows.ts'
@@ -12,17 +13,23 @@ import { withRandomPipelines } from '../redis/mixed-log.ts'
 const BATCHES_MAX = 100
 
 it('Flows among all other features break no invariant, and restarts change nothing', () => {
+  const { flowJobsPerSweepMax } = limits
+  onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax }))
+  Object.assign(limits, { flowJobsPerSweepMax: 3 })
   const missing = new Set<unknown>([
     ...flowJobStates,
     ...flowOutcomes,
     'a result',
     'a payer',
+    'a purged job',
+    'a job of a deleted queue',
     'a released parent',
     'a redriven parent',
   ])
   const see = (job: FlowJob<Queue>) => {
     missing.delete(job.outcome ?? job.state)
     if (typeof job.result === 'object') missing.delete('a result')
+    if (isDropped(job)) missing.delete(job.queue!.deleted ? 'a job of a deleted queue' : 'a purged job')
     if (job.flow.payer !== '') missing.delete('a payer')
     if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job))
       missing.delete(job.outcome === undefined ? 'a released parent' : 'a redriven parent')

@@ -1,6 +1,6 @@
 /** Compares the table of flows with the queues, and recounts its counters. */
 
-import { isBlocked } from '../../../node/machine/delivery/flows/tracking.ts'
+import { isBlocked, isDropped } from '../../../node/machine/delivery/flows/tracking.ts'
 import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
 import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
@@ -31,6 +31,7 @@ export function* flowViolations({ flows, queues }: State, consumers: Iterable<Co
     const bytes = jobs.reduce((sum, { result }) => sum + (typeof result === 'object' ? result.bytes : 0), 0)
     if (active === 0 || active !== jobs.filter((job) => job.keepsFlow).length || bytes !== resultBytes)
       yield `flow ${id}`
+    if (jobs.some(isDropped) && flows.sweeps < (id > flows.sweptId ? 1 : 2)) yield `no sweep will reach flow ${id}`
     for (const job of jobs)
       for (const problem of problemsOf(job, running.has(job))) yield `job ${job.number} of flow ${id} ${problem}`
   }
@@ -39,6 +40,10 @@ export function* flowViolations({ flows, queues }: State, consumers: Iterable<Co
 function* problemsOf(job: FlowJob<Queue>, isRunning: boolean): Iterable<string> {
   const { queue, handle, outcome, continues } = job
   const found = handle && queue?.backlog.find(rangeOfHandle(handle), handle)
+  if (isDropped(job)) {
+    if (found || (isRunning && !queue!.deleted)) yield 'counts as dropped, but is in its queue'
+    return
+  }
   const state = isRunning ? 'running' : found && states[found.is]
   if (queue === undefined ? outcome === undefined : queue.deleted || state !== job.state)
     yield `is ${state}, not ${job.state}`

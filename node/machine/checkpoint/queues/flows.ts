@@ -1,12 +1,13 @@
 /**
- * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | payer. Each row is a job, in
- * depth-first order:
+ * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | payer | sweeps | sweptId. The
+ * last two are those of the table, and the same in each piece. Each row is a job, in depth-first order:
  *
  *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
  *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
- *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | state | handle
+ *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | whether it is dropped |
+ *     state | handle
  *
- * The state is present only with a queue, and the handle only if the job is not running:
+ * The state is present only with a queue and if the job is not dropped, and the handle only if it is not running either:
  *
  *     orderIndex | orderNumber | level | dueMs | whether it has a key | key | whether it has a list | list
  */
@@ -15,17 +16,20 @@ import { mayFollow } from '../../../../wire/frames/flow.ts'
 import { defaults, limits } from '../../../../wire/limits.ts'
 import { type FlowOmission, flowJobStates, flowOmissions, flowOutcomes } from '../../../../wire/model/flows/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import { chargeFlow, keepResult, setQueue } from '../../delivery/flows/tracking.ts'
+import { chargeFlow, isDropped, keepResult, setQueue } from '../../delivery/flows/tracking.ts'
 import { entryIndexOf, messagePosition } from '../../entry/entry.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { Flow, type FlowJob } from '../../state/flows/table.ts'
 import type { ReportedValue } from '../../state/results.ts'
-import type { Queue } from '../../state/state.ts'
+import { Queue } from '../../state/state.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { ListRows, TABLE_WORK } from '../rows.ts'
 import type { Sections } from '../table.ts'
 import { readValue, writeValue } from './results.ts'
+
+/** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
+const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })
 
 export const flowSections = {
   flows: {
@@ -37,7 +41,7 @@ export const flowSections = {
           if (steps.count()) yield undefined
         }
         yield new ListRows(
-          [id, session, sequence, creator, payer],
+          [id, session, sequence, creator, payer, state.flows.sweeps, state.flows.sweptId],
           rows.length,
           (row) => rows[row]!,
           (out, job, previous) => writeJob(out, job, previous, references),
@@ -48,6 +52,8 @@ export const flowSections = {
       const { flows } = into.state
       const [id, session, sequence] = [from.integer(), from.integer(), from.integer()]
       const [creator, payer] = [from.text(), from.text()]
+      flows.sweeps = from.integer()
+      flows.sweptId = from.integer()
       if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, creator, payer))
       for (let row = 0; row < rows; row++) restoreJob(from, flows.byId.get(id)!, into)
     },
@@ -58,7 +64,22 @@ type CapturedJob = ReturnType<typeof captureJob>
 
 function captureJob(job: FlowJob<Queue>) {
   const { depth, continues, queueName, outcome, result, failedChild, nextRemoval, slot, queue, state, handle } = job
-  return { depth, continues, queueName, outcome, result, failedChild, nextRemoval, slot, queue, state, handle }
+  const queueId = queue === undefined || queue.deleted ? 0 : queue.id
+  const dropped = isDropped(job)
+  return {
+    depth,
+    continues,
+    queueName,
+    outcome,
+    result,
+    failedChild,
+    nextRemoval,
+    slot,
+    queueId,
+    dropped,
+    state,
+    handle,
+  }
 }
 
 function writeJob(
@@ -74,10 +95,12 @@ function writeJob(
   const omission = 1 + flowOmissions.indexOf(job.result as FlowOmission)
   out.number(omission)
   if (omission === 0) writeValue(out, job.result as ReportedValue | undefined, references)
-  for (const number of [job.failedChild, job.nextRemoval, Number(job.slot >= 0), job.queue?.id ?? 0]) out.number(number)
-  if (job.queue !== undefined) out.number(flowJobStates.indexOf(job.state))
-  if (job.handle !== undefined) writeHandle(out, job.handle)
+  for (const number of [job.failedChild, job.nextRemoval, Number(job.slot >= 0), job.queueId, Number(job.dropped)])
+    out.number(number)
   out.count(2 * TABLE_WORK)
+  if (job.queueId === 0 || job.dropped) return
+  out.number(flowJobStates.indexOf(job.state))
+  if (job.handle !== undefined) writeHandle(out, job.handle)
 }
 
 function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, queues }: Restoration): void {
@@ -97,9 +120,14 @@ function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, q
   job.failedChild = from.integer()
   job.nextRemoval = from.integer()
   if (from.flag()) state.flows.due.put(job)
-  const queue = from.integer()
-  if (queue === 0) return chargeFlow(state, flow, 1, 0)
-  setQueue(job, present(queues.get(queue), 'queue'))
+  const [queue, dropped] = [from.integer(), from.flag()]
+  if (queue === 0 && !dropped) return chargeFlow(state, flow, 1, 0)
+  if (queue === 0) job.queue = deletedQueue
+  else setQueue(job, present(queues.get(queue), 'queue'))
+  if (dropped) {
+    job.purgesSeen = -1
+    return
+  }
   job.state = present(flowJobStates[from.integer()], 'state of a job')
   if (job.state !== 'running') job.handle = readHandle(from, job)
 }

@@ -10,7 +10,7 @@ import type { MessageMetadata } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../../base/constants.ts'
 import { deny } from '../../routing/authorize.ts'
-import { type ChildResult, type Flow, type FlowJob, flowIdAt } from '../../state/flows/table.ts'
+import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from '../../state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
 
 type Job = FlowJob<Queue>
@@ -23,6 +23,7 @@ export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, i
     const job = flows.at(queue, message)
     if (job === undefined) continue
     job.state = is
+    job.purgesSeen = queue.flowJobs.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
   }
 }
@@ -117,13 +118,28 @@ export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefine
 }
 
 /**
- * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. A parent that has
- * failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues.
+ * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. If the queue has
+ * many jobs, they are only marked (`isDropped`), and a sweep ends them over several entries.
  */
-export function dropJobs(state: State, { flowJobs }: Queue, states: readonly FlowJobState[]): void {
+export function dropJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
+  const { flowJobs } = queue
   if (flowJobs === undefined) return
+  flowJobs.purges++
+  for (const each of states) flowJobs.lastPurge[each] = flowJobs.purges
+  if (queue.deleted) queue.flowJobs = undefined
+  if (flowJobs.size > limits.flowJobsPerSweepMax) return state.flows.requestSweep()
   state.walked += flowJobs.size
-  for (const job of flowJobs) if (states.includes(job.state)) finishJob(state, job, job.outcome ?? 'removed')
+  finishDroppedJobs(state, flowJobs)
+}
+
+/** Whether a purge or a deletion has dropped the job's message, and the job has yet to be ended. */
+export function isDropped({ queue, state, purgesSeen }: Job): boolean {
+  return queue !== undefined && (queue.deleted || purgesSeen < queue.flowJobs!.lastPurge[state])
+}
+
+/** A parent that has failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues. */
+export function finishDroppedJobs(state: State, jobs: Iterable<Job>): void {
+  for (const job of jobs) if (isDropped(job)) finishJob(state, job, job.outcome ?? 'removed')
 }
 
 /** False for a dead letter that has not returned to the queue in which it failed. Acknowledging it completes nothing. */
@@ -158,7 +174,7 @@ function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): 
 }
 
 export function isBlocked(job: Job | undefined): boolean {
-  return job?.queue !== undefined && job.state === 'blocked'
+  return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
 }
 
 export function setQueue(job: Job, queue: Queue | undefined): void {
@@ -167,8 +183,9 @@ export function setQueue(job: Job, queue: Queue | undefined): void {
   job.queue = queue
   job.handle = undefined
   if (queue === undefined) return
-  queue.flowJobs ??= new Set()
+  queue.flowJobs ??= new JobSet()
   queue.flowJobs.add(job)
+  job.purgesSeen = queue.flowJobs.purges
 }
 
 export function keepResult(state: State, job: Job, result: ChildResult): void {

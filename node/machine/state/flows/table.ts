@@ -31,6 +31,8 @@ export class FlowJob<Queue> implements JobShape {
   queue: Queue | undefined = undefined
   /** The state of the message in `queue`. */
   state: FlowJobState = 'waiting'
+  /** The value of `JobSet.purges` when `state` was set, or -1 for a job that was restored as dropped. */
+  purgesSeen = 0
   /** Finds the message in `queue`. Undefined while it is in flight. */
   handle: MessageHandle | undefined = undefined
   /** How the job has ended. It changes afterwards only if a redriven job completes. */
@@ -69,6 +71,13 @@ export class FlowJob<Queue> implements JobShape {
   get keepsFlow(): boolean {
     return this.queue !== undefined && (this.outcome === undefined || this.isParent)
   }
+}
+
+/** The jobs of one queue. Its counters let a purge mark any number of them as dropped, without visiting them. */
+export class JobSet<Queue> extends Set<FlowJob<Queue>> {
+  purges = 0
+  /** For each state, the number of the last purge that has dropped the messages in it. */
+  readonly lastPurge: Record<FlowJobState, number> = { blocked: 0, waiting: 0, delayed: 0, running: 0 }
 }
 
 /** `session` and `sequence` are those of the root's message. */
@@ -122,8 +131,36 @@ export class Flows<Queue> {
     (a, b) => (a.flow.id - b.flow.id || a.number - b.number) < 0,
   )
 
+  /** How many passes over all flows are under way or due, to end the jobs that a large purge or deletion has dropped. */
+  sweeps = 0
+  /** The id of the last flow that the current pass has visited, or 0. */
+  sweptId = 0
+  #unswept: Iterator<Flow<Queue>, undefined> | undefined
+
   get hasWork(): boolean {
-    return this.unblocked.length + this.due.size > 0
+    return this.unblocked.length + this.due.size + this.sweeps > 0
+  }
+
+  /** A pass that is under way is finished first, so that repeated purges cannot keep it from the last flows. */
+  requestSweep(): void {
+    this.sweeps = this.sweptId === 0 ? 1 : 2
+  }
+
+  /** Returns the next flow of the current pass, or ends the pass. */
+  nextToSweep(): Flow<Queue> | undefined {
+    this.#unswept ??= this.byId.values()
+    let flow = this.#unswept.next().value
+    // After a checkpoint was restored, the iterator begins at the first flow.
+    while (flow !== undefined && flow.id <= this.sweptId) flow = this.#unswept.next().value
+    if (flow === undefined) this.#endSweep(this.sweeps - 1)
+    else this.sweptId = flow.id
+    return flow
+  }
+
+  #endSweep(remaining: number): void {
+    this.sweeps = remaining
+    this.sweptId = 0
+    this.#unswept = undefined
   }
 
   add(flow: Flow<Queue>): void {
@@ -148,6 +185,7 @@ export class Flows<Queue> {
     if (block.size === 0) this.#byBlock.delete(key)
     this.byId.delete(flow.id)
     this.jobs -= flow.jobs.length
+    if (this.jobs === 0) this.#endSweep(0)
   }
 
   /** Returns the job whose message is at this position of the log, if that message is in the queue. */
