@@ -75,7 +75,8 @@ export class JobReads {
     const jobs: FlowRow[] = []
     for (const { sequence, depth, queue, state, value } of page.jobs) {
       const row = { sequence, depth, queue: what !== 'flow' || sees(queue) ? queue : '', state }
-      jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
+      if (typeof value === 'string') jobs.push({ ...row, omitted: value })
+      else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
     return { ...page, jobs }
   }
