@@ -30,6 +30,7 @@ import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { hasIndexCapacity } from './detached.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
+import { enqueueRedriven } from './flows/redriven.ts'
 import { moveJobs } from './flows/tracking.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
@@ -129,6 +130,8 @@ export function backfillSizeForMoves(state: State, group: StreamGroup): number {
 }
 
 export function endRedrive(state: State, redrive: Redrive): void {
+  // Redriven parents may have waited for dead children that this redrive has not brought back.
+  if (!redrive.isDone && !redrive.isMove && state.flows.jobs > 0) state.flows.requestSweep()
   redrive.isDone = true
   state.timers.stop(redrive.next)
 }
@@ -215,7 +218,9 @@ export function transfer(
   const moved = movedMetadata(state, source, target, withEstimatedSize(queue, range.metadata))
   const metadata = moved && reordered(state, queue, target, moved)
   moveJobs(state, queue, range, target)
-  enqueue(context, target, { index, position, count, attempts: 0, ...orderKey, metadata })
+  const arriving = { index, position, count, attempts: 0, ...orderKey, metadata }
+  if (isMove) enqueue(context, target, arriving)
+  else enqueueRedriven(context, target, arriving)
 }
 
 function movedMetadata(

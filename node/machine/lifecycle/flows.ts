@@ -4,8 +4,9 @@ import { limits } from '../../../wire/limits.ts'
 import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts'
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
-import { enqueueDelayed } from '../delivery/enqueue.ts'
-import { finishDroppedJobs, finishJob, isBlocked, isDropped } from '../delivery/flows/tracking.ts'
+import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
+import { awaitsChild } from '../delivery/flows/redriven.ts'
+import { finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from '../delivery/flows/tracking.ts'
 import { storeChildFailure } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { FlowJob } from '../state/flows/table.ts'
@@ -24,6 +25,7 @@ export function continueFlows(context: ApplyContext): void {
     if (job.nextRemoval > 0) work += removeNextDescendant(context.state, job)
     else {
       due.remove(job)
+      if (isBlockedAgain(job)) work += job.end - job.number
       unblock(context, job)
       work += FLOW_MESSAGE_WORK
     }
@@ -31,21 +33,26 @@ export function continueFlows(context: ApplyContext): void {
   if (unblocked.length > 0) for (const job of unblocked.splice(0)) unblock(context, job)
 }
 
-/** Ends the dropped jobs of the next flows. It visits whole flows, so a purged parent never fails for a purged child. */
+/** Ends the dropped jobs of the next flows, and has their redriven parents checked. */
 function sweep(state: State): void {
   for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
     const jobs = state.flows.nextToSweep()?.jobs ?? []
     visited += jobs.length
     finishDroppedJobs(state, jobs)
+    for (const job of jobs) if (isBlockedAgain(job)) state.flows.due.put(job)
   }
 }
 
 /** Enqueues a blocked parent, or dead-letters it if a child has failed. */
 function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   if (!isBlocked(job)) return
+  const isRetry = job.outcome !== undefined && job.failedChild === 0
+  if (isRetry && awaitsChild(context.state, job)) return
   const queue = job.queue!
   const { range, remove } = queue.backlog.findBlocked(rangeOfHandle(job.handle!))!
   remove()
+  // Unlike a delayed message, a redriven parent has dead-letter records to keep.
+  if (isRetry) return enqueue(context, queue, { ...range, ...context.nextOrderKey(1) })
   if (job.failedChild === 0) return enqueueDelayed(context, queue, range)
   const { id, queueName, outcome } = job.flow.jobs[job.failedChild]!
   const child = { ...id, queue: queueName, outcome: outcome! }

@@ -18,6 +18,7 @@ export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
 /**
  * Lists all jobs of a job's flow, or the job's children with their results, from the job number `from` on. Returns
  * undefined unless the job is in the queue `name`. The whole flow is also listed for a job that has ended there.
+ * With `from` -1, the page of a flow has only the named job.
  */
 export function flowPageOf(
   { flows }: State,
@@ -31,7 +32,8 @@ export function flowPageOf(
   if (named === undefined || (named.queue?.name !== name && !(isWhole && named.queueName === name))) return undefined
   const { flow, continues } = named
   const jobs: StoredFlowPage['jobs'] = []
-  const [first, end] = isWhole ? [0, flow.jobs.length] : [named.number + 1, named.end]
+  const span = from < 0 ? ([named.number, named.number + 1] as const) : ([0, flow.jobs.length] as const)
+  const [first, end] = isWhole ? span : [named.number + 1, named.end]
   for (let number = Math.max(first, from), bytes = 0; number < end; number++) {
     const job = flow.jobs[number]!
     if (!isWhole && job.parent !== named) continue

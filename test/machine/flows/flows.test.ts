@@ -72,6 +72,35 @@ it('spreads the removal of many descendants over several entries', () => {
   expect([world.finish().entries, stats('children').ready]).toEqual([2, 0])
 })
 
+it.each([
+  ['accepted', { ready: 1, deadLettered: 1 }],
+  ['rejected', { ready: 0, deadLettered: 2 }],
+] as const)('blocks a parent that is redriven before its child, until the child is %s', (outcome, expected) => {
+  const { world, client, stats } = flowScene()
+  // A redrive visits the queues of origin in the order of their names.
+  client.control({ type: 'declareQueue', queue: 'a' })
+  world.apply(flowFrame(client, 'a', ['children']))
+  const item = { consumer: client.consume('children').consumer, count: 1, ms: 0 }
+  client.settleItems({ ...item, firstDelivery: 1, outcome: SettleOutcome.rejected })
+  client.control({ type: 'redrive', queue: 'meshmq.dead-letters', perSecond: 1 })
+  for (let i = 0; i < 4; i++) world.advance(1000)
+  expect([stats('a'), stats('children')]).toMatchObject([{ ready: 0, blocked: 1 }, { unsettled: 1 }])
+  client.settleItems({ ...item, firstDelivery: 2, outcome: SettleOutcome[outcome] })
+  expect(stats('a')).toMatchObject(expected)
+})
+
+it('releases a redriven parent when the redrive ends without its child', () => {
+  const { world, client, send, stats } = flowScene()
+  send(1)
+  const { consumer } = client.consume('children')
+  client.settleItems({ consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.rejected, ms: 0 })
+  client.control({ type: 'redrive', queue: 'meshmq.dead-letters', origin: 'parents', perSecond: 1 })
+  world.advance(1)
+  expect(stats('parents').blocked).toBe(1)
+  world.advance(2000)
+  expect(stats('parents').ready).toBe(1)
+})
+
 it('spreads the failure of many parents over several entries', () => {
   const { world, client, stats } = flowScene()
   world.apply(...Array.from({ length: 300 }, () => flowFrame(client, 'parents', ['children'])))

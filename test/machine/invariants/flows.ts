@@ -1,6 +1,7 @@
 /** Compares the table of flows with the queues, and recounts its counters. */
 
-import { isBlocked, isDropped } from '../../../node/machine/delivery/flows/tracking.ts'
+import { awaitsChild } from '../../../node/machine/delivery/flows/redriven.ts'
+import { isBlocked, isBlockedAgain, isDropped } from '../../../node/machine/delivery/flows/tracking.ts'
 import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
 import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
@@ -13,7 +14,8 @@ const states = {
   blocked: 'blocked',
 }
 
-export function* flowViolations({ flows, queues }: State, consumers: Iterable<Consumer>): Iterable<string> {
+export function* flowViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
+  const { flows, queues } = state
   const all = [...flows.byId.values()].flatMap(({ jobs }) => jobs)
   if (all.length !== flows.jobs || flows.unblocked.length > 0) yield 'the totals of the flows'
   if (all.filter(({ slot }) => slot >= 0).length !== flows.due.size) yield 'a job of an ended flow is due'
@@ -31,7 +33,13 @@ export function* flowViolations({ flows, queues }: State, consumers: Iterable<Co
     const bytes = jobs.reduce((sum, { result }) => sum + (typeof result === 'object' ? result.bytes : 0), 0)
     if (active === 0 || active !== jobs.filter((job) => job.keepsFlow).length || bytes !== resultBytes)
       yield `flow ${id}`
-    if (jobs.some(isDropped) && flows.sweeps < (id > flows.sweptId ? 1 : 2)) yield `no sweep will reach flow ${id}`
+    const isIdle = (job: FlowJob<Queue>) => isBlockedAgain(job) && job.slot < 0 && !awaitsChild(state, job)
+    if (
+      (jobs.some(isDropped) ||
+        (jobs.some(isIdle) && [...state.redrives.values()].every(({ isDone, isMove }) => isDone || isMove))) &&
+      flows.sweeps < (id > flows.sweptId ? 1 : 2)
+    )
+      yield `no sweep will reach flow ${id}`
     for (const job of jobs)
       for (const problem of problemsOf(job, running.has(job))) yield `job ${job.number} of flow ${id} ${problem}`
   }
@@ -51,7 +59,7 @@ function* problemsOf(job: FlowJob<Queue>, isRunning: boolean): Iterable<string> 
   const unfinished = children.filter((child) => child.outcome === undefined).length
   const mustFail = !continues && children.some((child) => (child.outcome ?? 'completed') !== 'completed')
   if (unfinished !== job.unfinished) yield 'miscounts its children'
-  if (isBlocked(job) && job.slot < 0 && (unfinished === 0 || mustFail)) yield 'is stuck'
+  if (isBlocked(job) && outcome === undefined && job.slot < 0 && (unfinished === 0 || mustFail)) yield 'is stuck'
   if (!isBlocked(job) && outcome === undefined && (unfinished > 0 || mustFail)) yield 'was released too early'
   if (job.nextRemoval > 0 && job.slot < 0) yield 'does not finish removing its descendants'
 }

@@ -103,6 +103,7 @@ function drawCommand(
       0.45,
       { type: 'removeMessages', queue, messages },
       { type: 'promoteMessages', queue, messages },
+      { type: 'redrive', queue, ...(random.chance(0.5) && { perSecond: 10 }) },
       { type: 'move', queue, to: random.pick(queues)?.name ?? queue },
       { type: 'take', queue, max: 4, waitMs: 0, visibilityTimeoutMs: 50 },
       { type: 'redriveMessages', queue, messages },

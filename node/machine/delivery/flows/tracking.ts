@@ -56,8 +56,8 @@ function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) {
+    if (isInOwnQueue(job)) job.queueName = target.name
     setQueue(job, target)
-    if (job.outcome === undefined) job.queueName = target.name
   }
 }
 
@@ -159,22 +159,27 @@ export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLett
     job.nextRemoval = job.number + 1
     state.flows.due.put(job)
   }
-  if (isFirstOutcome && job.parent !== undefined) notifyParent(state, job.parent, job)
+  if (isFirstOutcome && job.parent !== undefined) job.parent.unfinished--
+  if (job.parent !== undefined && (isFirstOutcome || isBlockedAgain(job.parent))) notifyParent(state, job.parent, job)
   if (flow.active === 0) deleteFlow(state, flow)
 }
 
 /** A purge ends jobs in an arbitrary order, so the effect of several failures must not depend on their order. */
 function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): void {
-  parent.unfinished--
   const isFatal = outcome !== 'completed' && !parent.continues
   if (isFatal) parent.failedChild = Math.min(parent.failedChild || number, number)
   if (!isBlocked(parent) || (!isFatal && parent.unfinished > 0)) return
-  if (outcome === 'completed' && parent.failedChild === 0) flows.unblocked.push(parent)
+  if (outcome === 'completed' && parent.failedChild === 0 && parent.outcome === undefined) flows.unblocked.push(parent)
   else flows.due.put(parent)
 }
 
 export function isBlocked(job: Job | undefined): boolean {
   return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
+}
+
+/** Whether the job is a parent that a redrive has blocked (redriven.ts). */
+export function isBlockedAgain(job: Job): boolean {
+  return job.outcome !== undefined && isBlocked(job)
 }
 
 export function setQueue(job: Job, queue: Queue | undefined): void {

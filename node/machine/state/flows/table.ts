@@ -131,7 +131,7 @@ export class Flows<Queue> {
     (a, b) => (a.flow.id - b.flow.id || a.number - b.number) < 0,
   )
 
-  /** How many passes over all flows are under way or due, to end the jobs that a large purge or deletion has dropped. */
+  /** How many passes over all flows are under way or due, after large purges or deletions, and after redrives. */
   sweeps = 0
   /** The id of the last flow that the current pass has visited, or 0. */
   sweptId = 0
