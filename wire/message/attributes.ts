@@ -262,8 +262,19 @@ export class AttributeReader {
   }
 
   of(message: number): MessageAttributes {
+    // The fields are copied one by one, since a spread with further fields is very slow in Node 20.
+    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite, partition, maxAttempts } =
+      this.commonOf(message)
     return {
-      ...this.commonOf(message),
+      ttlMs,
+      delayMs,
+      deliverAtMs,
+      requireQueue,
+      dedupMs,
+      stream,
+      keyWrite,
+      partition,
+      maxAttempts,
       priority: this.priorityOf(message),
       key: this.keyOf(message),
       dedupId: this.#textIn(this.#columns.dedupId, message),
