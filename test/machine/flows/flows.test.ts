@@ -1,5 +1,5 @@
 /** The rules of flows that clients cannot see. The machine is restored from a checkpoint after every entry. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { ReportKind } from '../../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -17,6 +17,8 @@ function flowScene(version?: number) {
     send: (children: number, sender = client) =>
       world.apply(flowFrame(sender, 'parents', Array(children).fill('children'))),
     stats: (queue: string) => world.machine.queues.stats(queue)!,
+    results: () =>
+      world.machine.inspect(({ flows }) => [...flows.byId.values()][0]!.jobs.slice(1).map(({ result }) => result)),
     complete(consumer: number, first: number, count: number, bytes: number) {
       const report = { kind: ReportKind.value, session: 1, sequence: 1, value: new Uint8Array(bytes) }
       const item = { consumer, count: 1, outcome: SettleOutcome.accepted, ms: 0, report }
@@ -70,6 +72,35 @@ it('spreads the removal of many descendants over several entries', () => {
   expect([world.finish().entries, stats('children').ready]).toEqual([2, 0])
 })
 
+it.each([
+  ['accepted', { ready: 1, deadLettered: 1 }],
+  ['rejected', { ready: 0, deadLettered: 2 }],
+] as const)('blocks a parent that is redriven before its child, until the child is %s', (outcome, expected) => {
+  const { world, client, stats } = flowScene()
+  // A redrive visits the queues of origin in the order of their names.
+  client.control({ type: 'declareQueue', queue: 'a' })
+  world.apply(flowFrame(client, 'a', ['children']))
+  const item = { consumer: client.consume('children').consumer, count: 1, ms: 0 }
+  client.settleItems({ ...item, firstDelivery: 1, outcome: SettleOutcome.rejected })
+  client.control({ type: 'redrive', queue: 'meshmq.dead-letters', perSecond: 1 })
+  for (let i = 0; i < 4; i++) world.advance(1000)
+  expect([stats('a'), stats('children')]).toMatchObject([{ ready: 0, blocked: 1 }, { unsettled: 1 }])
+  client.settleItems({ ...item, firstDelivery: 2, outcome: SettleOutcome[outcome] })
+  expect(stats('a')).toMatchObject(expected)
+})
+
+it('releases a redriven parent when the redrive ends without its child', () => {
+  const { world, client, send, stats } = flowScene()
+  send(1)
+  const { consumer } = client.consume('children')
+  client.settleItems({ consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.rejected, ms: 0 })
+  client.control({ type: 'redrive', queue: 'meshmq.dead-letters', origin: 'parents', perSecond: 1 })
+  world.advance(1)
+  expect(stats('parents').blocked).toBe(1)
+  world.advance(2000)
+  expect(stats('parents').ready).toBe(1)
+})
+
 it('spreads the failure of many parents over several entries', () => {
   const { world, client, stats } = flowScene()
   world.apply(...Array.from({ length: 300 }, () => flowFrame(client, 'parents', ['children'])))
@@ -78,6 +109,23 @@ it('spreads the failure of many parents over several entries', () => {
   world.finish()
   expect(stats('parents').deadLettered).toBe(300)
 })
+
+it.each(['purgeQueue', 'deleteQueue'] as const)(
+  'spreads %s with many jobs over several entries, and spares later jobs',
+  (type) => {
+    const { flowJobsPerSweepMax } = limits
+    onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax }))
+    Object.assign(limits, { flowJobsPerSweepMax: 2 })
+    const { world, client, send, stats } = flowScene()
+    for (let i = 0; i < 6; i++) send(1)
+    client.control({ type, queue: 'children' })
+    expect(stats('parents')).toMatchObject({ blocked: 5, deadLettered: 1 })
+    client.control({ type: 'declareQueue', queue: 'children' })
+    send(1)
+    world.finish()
+    expect([stats('parents'), stats('children')]).toMatchObject([{ blocked: 1, deadLettered: 6 }, { ready: 1 }])
+  },
+)
 
 it.each([
   [['parents', 'children'], ['children'], 'none'],
@@ -112,4 +160,27 @@ it.each([[[1, 2]], [[0, 0]], [[0, 2]], [[...Array(33).keys()]]])('rejects the de
 
 it('does not decode a flow in machine version 5', () => {
   expect(codeOf(flowScene(5).send(1))).toBe('Protocol')
+})
+
+it("omits results once their flows' creator has twice the quota diskBytes", () => {
+  const { world, client, send, complete, results } = flowScene()
+  client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'], read: ['#'] }, quotas: { diskBytes: 50_000 } })
+  send(3, world.open({ user: 'ann' }))
+  complete(client.consume('children').consumer, 1, 3, 40_000)
+  expect(results()).toMatchObject([{ bytes: 40_000 }, { bytes: 40_000 }, 'over-quota'])
+})
+
+it.each([
+  [['children'], 'forbidden'],
+  [['children', 'other'], { bytes: 5 }],
+])('with read for %j, the result of a child that was moved to another queue is %j', (read, result) => {
+  const { world, client, send, complete, results } = flowScene()
+  client.control({ type: 'declareQueue', queue: 'other' })
+  client.control({ type: 'setUser', user: 'ann', rights: { write: ['#'], read } })
+  const ann = world.open({ user: 'ann' })
+  send(1, ann)
+  expect(codeOf(ann.control({ type: 'move', queue: 'children', to: 'other' }))).toBe('ok')
+  world.finish()
+  complete(client.consume('other').consumer, 1, 1, 5)
+  expect(results()).toMatchObject([result])
 })

@@ -4,11 +4,13 @@
  */
 
 import { limits } from '../../../../wire/limits.ts'
-import type { FlowJobState, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
+import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
 import { handleOf } from '../../backlog/backlog.ts'
+import type { MessageMetadata } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
-import { type Flow, type FlowJob, flowIdAt } from '../../state/flows/table.ts'
-import type { ReportedValue } from '../../state/results.ts'
+import { FLOW_RESULTS_QUOTA_FACTOR } from '../../base/constants.ts'
+import { deny } from '../../routing/authorize.ts'
+import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from '../../state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
 
 type Job = FlowJob<Queue>
@@ -21,6 +23,7 @@ export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, i
     const job = flows.at(queue, message)
     if (job === undefined) continue
     job.state = is
+    job.purgesSeen = queue.flowJobs.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
   }
 }
@@ -53,8 +56,8 @@ function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) {
+    if (isInOwnQueue(job)) job.queueName = target.name
     setQueue(job, target)
-    if (job.outcome === undefined) job.queueName = target.name
   }
 }
 
@@ -81,20 +84,62 @@ export function finishDeliveredJobs(
   for (let row = firstRow; row < endRow; row++) {
     const job = state.flows.at(queue, open.rangeAt(row, row + 1))
     if (job === undefined) continue
-    if (outcome === 'completed' && isInOwnQueue(job) && job.parent?.queue !== undefined)
-      keepResult(state, job, jobs?.get(open.deliveryAt(row))?.value)
+    if (outcome === 'completed' && isInOwnQueue(job) && job.parent?.queue !== undefined) {
+      const result = jobs?.get(open.deliveryAt(row))?.value
+      const omission =
+        typeof result === 'object' && omissionOf(state, job.flow, queue, open.metadataAt(row), result.bytes)
+      keepResult(state, job, omission || result)
+    }
     finishJob(state, job, outcome)
   }
 }
 
+/** Returns why the flow must not keep the result of a child that has completed in this queue. */
+function omissionOf(
+  state: State,
+  { creator, payer }: Flow<Queue>,
+  queue: Queue,
+  metadata: MessageMetadata | undefined,
+  bytes: number,
+): FlowOmission | undefined {
+  // A move needs only `write` for its target, and must not reveal results that need `read`.
+  if (creator !== '' && isMovedJob(queue, metadata)) {
+    const { owner, name } = queue
+    if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return 'forbidden'
+  }
+  const quota = payer === '' ? undefined : state.users.get(payer)?.quotas.diskBytes
+  const isOver = quota !== undefined && state.usage.diskBytes.of(payer) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
+  return isOver ? 'over-quota' : undefined
+}
+
+/** Whether the job with this metadata was created in another queue than this one. */
+export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefined): boolean {
+  return (metadata?.movedFrom ?? metadata?.deaths.find(({ isFirst }) => isFirst)?.queue ?? name) !== name
+}
+
 /**
- * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. A parent that has
- * failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues.
+ * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. If the queue has
+ * many jobs, they are only marked (`isDropped`), and a sweep ends them over several entries.
  */
-export function dropJobs(state: State, { flowJobs }: Queue, states: readonly FlowJobState[]): void {
+export function dropJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
+  const { flowJobs } = queue
   if (flowJobs === undefined) return
+  flowJobs.purges++
+  for (const each of states) flowJobs.lastPurge[each] = flowJobs.purges
+  if (queue.deleted) queue.flowJobs = undefined
+  if (flowJobs.size > limits.flowJobsPerSweepMax) return state.flows.requestSweep()
   state.walked += flowJobs.size
-  for (const job of flowJobs) if (states.includes(job.state)) finishJob(state, job, job.outcome ?? 'removed')
+  finishDroppedJobs(state, flowJobs)
+}
+
+/** Whether a purge or a deletion has dropped the job's message, and the job has yet to be ended. */
+export function isDropped({ queue, state, purgesSeen }: Job): boolean {
+  return queue !== undefined && (queue.deleted || purgesSeen < queue.flowJobs!.lastPurge[state])
+}
+
+/** A parent that has failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues. */
+export function finishDroppedJobs(state: State, jobs: Iterable<Job>): void {
+  for (const job of jobs) if (isDropped(job)) finishJob(state, job, job.outcome ?? 'removed')
 }
 
 /** False for a dead letter that has not returned to the queue in which it failed. Acknowledging it completes nothing. */
@@ -114,22 +159,27 @@ export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLett
     job.nextRemoval = job.number + 1
     state.flows.due.put(job)
   }
-  if (isFirstOutcome && job.parent !== undefined) notifyParent(state, job.parent, job)
+  if (isFirstOutcome && job.parent !== undefined) job.parent.unfinished--
+  if (job.parent !== undefined && (isFirstOutcome || isBlockedAgain(job.parent))) notifyParent(state, job.parent, job)
   if (flow.active === 0) deleteFlow(state, flow)
 }
 
 /** A purge ends jobs in an arbitrary order, so the effect of several failures must not depend on their order. */
 function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): void {
-  parent.unfinished--
   const isFatal = outcome !== 'completed' && !parent.continues
   if (isFatal) parent.failedChild = Math.min(parent.failedChild || number, number)
   if (!isBlocked(parent) || (!isFatal && parent.unfinished > 0)) return
-  if (outcome === 'completed' && parent.failedChild === 0) flows.unblocked.push(parent)
+  if (outcome === 'completed' && parent.failedChild === 0 && parent.outcome === undefined) flows.unblocked.push(parent)
   else flows.due.put(parent)
 }
 
 export function isBlocked(job: Job | undefined): boolean {
-  return job?.queue !== undefined && job.state === 'blocked'
+  return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
+}
+
+/** Whether the job is a parent that a redrive has blocked (redriven.ts). */
+export function isBlockedAgain(job: Job): boolean {
+  return job.outcome !== undefined && isBlocked(job)
 }
 
 export function setQueue(job: Job, queue: Queue | undefined): void {
@@ -138,11 +188,12 @@ export function setQueue(job: Job, queue: Queue | undefined): void {
   job.queue = queue
   job.handle = undefined
   if (queue === undefined) return
-  queue.flowJobs ??= new Set()
+  queue.flowJobs ??= new JobSet()
   queue.flowJobs.add(job)
+  job.purgesSeen = queue.flowJobs.purges
 }
 
-export function keepResult(state: State, job: Job, result: ReportedValue | undefined): void {
+export function keepResult(state: State, job: Job, result: ChildResult): void {
   const { flow } = job
   const bytes = typeof result === 'object' ? result.bytes : 0
   const fits = flow.resultBytes + bytes <= limits.flowResultsBytesMax
