@@ -31,6 +31,8 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   }
   const problem = queueNameProblem(name) ?? (match === undefined ? undefined : matchProblem(match))
   if (problem !== undefined) return invalid(problem)
+  if (stream.kind === 'compacted' && state.rules.cleansSegments)
+    return precondition(`'${stream.name}' is a compacted topic, and so has no groups of the SDK`)
   if (stream.kind === 'store' || stream.kind === 'compacted')
     return precondition(`'${stream.name}' has the retention 'latest', and so no groups`)
   if (state.exchanges.virtualHosts.has(stream.name)) {
