@@ -162,7 +162,7 @@ export class Queue<
    *
    * @internal
    */
-  protected copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
+  copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
     return new Queue(this.name, schema, this.#session, settings)
   }
 

@@ -82,7 +82,7 @@ export class Group<
   }
 
   /** @internal */
-  protected override copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
+  override copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
     const stream = this.#calls.name
     return new Group(stream, this.name.slice(stream.length + 1), this.#session, settings, schema)
   }
