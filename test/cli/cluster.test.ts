@@ -1,8 +1,9 @@
 /** Tests `meshmq cluster` where it is needed most: when members were removed, are lost, or lag behind. */
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import path from 'node:path'
+import { pipeline } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
 import { type NodeOptions, type NodeStatus, startNode } from '../../node/index.ts'
 import { agreedLeader, get, isReady, statusOf } from '../support/admin.ts'
@@ -90,19 +91,29 @@ describe('a change of the members', () => {
     expect(alone).toEqual({ code: 1, stdout: '', stderr: 'meshmq: NoQuorum: no leader is known\n' })
   })
 
-  it('waits while there is no leader, and is made when there is one', async () => {
-    const { place, urls, stopOf } = await startAll(['n1', 'n2', 'n3'])
+  it('waits while there is no leader, also through a failed probe, and is made when there is one', async () => {
+    // A leader refuses the removal if n2 was silent for an election timeout, so that must outlast a busy machine.
+    const patient = { electionTimeoutMs: 2_000 }
+    const { place, urls, stopOf } = await startAll(['n1', 'n2', 'n3'], patient)
     await stopOf('n1')
     await stopOf('n2')
     await eventually(async () => (await statusOf(urls.n3!)).leader === undefined)
-    // This server comes after n3 in the list. When it is dialed, n3 has already answered that it knows no leader.
+    // Each attempt has a probe and a request. So at the third connection, n3 has answered that it knows no leader.
     const [port] = await freePorts(1)
-    const last = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1')
-    open.push(async () => last.close())
-    const waiting = new CliProcess(['cluster', 'remove', 'n1', '--server', `${urls.n3},ws://127.0.0.1:${port}`])
-    await once(last, 'connection')
-    await start(place, 'n2')
-    expect(await waiting.ended()).toMatchObject({ code: 0, stdout: expect.stringContaining('voters    n2 n3\n') })
+    let connections = 0
+    const proxy = createServer((socket) => {
+      if (++connections === 3) socket.destroy()
+      else pipeline(socket, connect(Number(new URL(urls.n3!).port), '127.0.0.1'), socket, () => {})
+    }).listen(port, '127.0.0.1')
+    open.push(async () => proxy.close())
+    const waiting = new CliProcess(['cluster', 'remove', 'n1', '--server', `ws://127.0.0.1:${port}`])
+    while (connections < 3) await once(proxy, 'connection')
+    await start(place, 'n2', patient)
+    expect(await waiting.ended()).toMatchObject({
+      code: 0,
+      stderr: '',
+      stdout: expect.stringContaining('voters    n2 n3\n'),
+    })
   })
 
   it('that runs out of time while a node catches up can be continued by the same command', async () => {

@@ -111,8 +111,9 @@ async function change(
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
   const caller = await callerOf(options)
   const deadlineMs = performance.now() + options.timeout
+  // Once a node has answered, an attempt without any answer does not end the wait: the node may be busy or restarting.
+  let leaderless: MeshError | undefined
   for (;;) {
-    let leaderless: MeshError | undefined
     for (const server of serversOf(options)) {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - performance.now()))
       const answer = await sendVia(server, path, { ...body, timeoutMs }, timeoutMs, caller)
