@@ -150,20 +150,20 @@ export class Queue<
     result?: StandardSchema<R, RGiven>,
     progress?: StandardSchema<P, PGiven>,
   ): Queue<T, Given, R, P, RGiven, PGiven> {
-    checkSchema('returning', result)
-    checkSchema('returning', progress)
-    const queue = this.copy(this.#schema, this.#settings)
-    queue.#jobSchemas = { result, progress }
-    return queue
+    const queue = new Queue<T, Given, R, P, RGiven, PGiven>(this.name, this.#schema, this.#session, this.#settings)
+    return Queue.withJobSchemas(queue, { result, progress })
   }
 
   /**
-   * Returns another handle of the same class.
+   * Sets the schemas of a new handle's results and progress.
    *
    * @internal
    */
-  copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
-    return new Queue(this.name, schema, this.#session, settings)
+  static withJobSchemas<Handle extends Queue>(queue: Handle, schemas: JobSchemas): Handle {
+    checkSchema('returning', schemas.result)
+    checkSchema('returning', schemas.progress)
+    queue.#jobSchemas = schemas
+    return queue
   }
 
   /**

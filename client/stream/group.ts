@@ -65,11 +65,15 @@ export class Group<
 > extends Queue<T, Given, Output, Progress, OutputGiven, ProgressGiven> {
   readonly #calls: StreamCalls
   readonly #session: Session
+  readonly #settings: Settings
+  readonly #schema: StandardSchema<T, Given> | undefined
 
   constructor(stream: string, name: string, session: Session, settings: Settings, schema?: StandardSchema<T, Given>) {
     super(`${stream}.${name}`, schema, session, settings)
     this.#calls = new StreamCalls(stream, session, settings)
     this.#session = session
+    this.#settings = settings
+    this.#schema = schema
     session.handleKinds.addGroup(stream, name)
   }
 
@@ -78,13 +82,10 @@ export class Group<
     result?: StandardSchema<R, RGiven>,
     progress?: StandardSchema<P, PGiven>,
   ): Group<T, Given, R, P, RGiven, PGiven> {
-    return super.returning(result, progress) as Group<T, Given, R, P, RGiven, PGiven>
-  }
-
-  /** @internal */
-  override copy(schema: StandardSchema<T, Given> | undefined, settings: Settings): Queue<T, Given> {
     const stream = this.#calls.name
-    return new Group(stream, this.name.slice(stream.length + 1), this.#session, settings, schema)
+    const name = this.name.slice(stream.length + 1)
+    const group = new Group<T, Given, R, P, RGiven, PGiven>(stream, name, this.#session, this.#settings, this.#schema)
+    return Queue.withJobSchemas(group, { result, progress })
   }
 
   /**
