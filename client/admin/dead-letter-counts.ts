@@ -17,8 +17,6 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
   readonly deadLetterQueue: string
 }
 
-/** The queue that gets the dead letters of all queues that name no other one. */
-export const DEFAULT_DEAD_LETTER_QUEUE = DEAD_LETTERS
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
 
@@ -32,7 +30,7 @@ export async function countDeadLetters(client: QueueSource, options: CallOptions
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
   // A user may be allowed to read its own dead letters in a dead-letter queue that its list of queues omits.
   const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
-  const names = [...new Set([DEFAULT_DEAD_LETTER_QUEUE, ...[...filled, ...named].sort()])]
+  const names = [...new Set([DEAD_LETTERS, ...[...filled, ...named].sort()])]
   const counts: LocatedDeadLetterCount[] = []
   for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
     const queries = names.slice(at, at + CONCURRENT_QUERIES_MAX).map((name) => countIn(client.queue(name), options))
@@ -48,7 +46,7 @@ async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadL
     if (!(error instanceof MeshError)) throw error
     // A queue that the user may not read is skipped, except the default dead-letter queue. Its error is thrown, or the
     // user would conclude that there are no dead letters.
-    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEFAULT_DEAD_LETTER_QUEUE
+    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEAD_LETTERS
     if (error.code === 'NotFound' || isHidden) return []
     throw error
   }

@@ -2,12 +2,12 @@
 
 import { useState } from 'preact/hooks'
 import type { Client, LocatedDeadLetterCount, QueueStats } from '../../client/browser.ts'
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import { count, counted } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { useMay } from '../permissions.ts'
-import { DEFAULT_DEAD_LETTERS } from '../queues/settings.tsx'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { DeadLetterMessages } from './dead-letter-messages.tsx'
@@ -24,7 +24,7 @@ const columns: readonly Column[] = [
 /** Counts the dead letters that came from this queue. Those from before a change of its setting may be in the default queue. */
 export async function deadLettersFrom(client: Client, stats: QueueStats): Promise<LocatedDeadLetterCount[]> {
   const { queue, deadLetter } = stats
-  const holders = new Set([...(typeof deadLetter === 'string' ? [deadLetter] : []), DEFAULT_DEAD_LETTERS])
+  const holders = new Set([...(typeof deadLetter === 'string' ? [deadLetter] : []), DEAD_LETTERS])
   const lists = [...holders].map(async (deadLetterQueue) => {
     const rows = (await unlessNotFound(client.queue(deadLetterQueue).deadLetterCounts())) ?? []
     return rows.filter((row) => row.queue === queue).map((row) => ({ ...row, deadLetterQueue }))

@@ -1,4 +1,6 @@
 /** The problems, the throughput and the backlog of the cluster, or the first steps if it has no queues yet. */
+
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import { count, duration } from '../format.ts'
 import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
@@ -9,7 +11,6 @@ import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { ProblemsNow } from '../problems/problems-now.tsx'
 import { DeclareQueue } from '../queues/declare-queue.tsx'
-import { DEFAULT_DEAD_LETTERS } from '../queues/settings.tsx'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
@@ -32,7 +33,7 @@ export function Overview({ route, status }: PageProps) {
     () => admin.queuePage({ sort: 'ready', descending: true, limit: LONGEST }),
     3 * SECOND,
   )
-  const isEmpty = page?.queues.every(({ queue, ready }) => queue === DEFAULT_DEAD_LETTERS && ready === 0)
+  const isEmpty = page?.queues.every(({ queue, ready }) => queue === DEAD_LETTERS && ready === 0)
   const now = history.at(-1)
   return (
     <>

@@ -1,6 +1,7 @@
 /** The operator's actions on a queue: send, pause, resume, move, purge and delete. */
 
 import type { QueueStats } from '../../client/browser.ts'
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import { unreadOf } from '../../wire/model/queue-stats.ts'
 import { counted } from '../format.ts'
 import { SendToQueue } from '../messages/publish.tsx'
@@ -9,7 +10,6 @@ import { TextField } from '../parts/fields.tsx'
 import { useMay } from '../permissions.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
-import { DEFAULT_DEAD_LETTERS } from './settings.tsx'
 
 interface QueueActionsProps {
   readonly queue: QueueStats
@@ -81,7 +81,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
           run={purge}
         />
       )}
-      {mayManage && name !== DEFAULT_DEAD_LETTERS && (
+      {mayManage && name !== DEAD_LETTERS && (
         <Action
           label="Delete queue"
           isDangerous

@@ -3,6 +3,7 @@
 import type { QueueChanges, QueueFigures, QueueOptions } from '../../client/browser.ts'
 import { defaults } from '../../wire/limits.ts'
 import { DEFAULT_RESULTS_MAX } from '../../wire/model/job.ts'
+import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
 import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
 import { bytes, count, duration } from '../format.ts'
@@ -11,9 +12,6 @@ import { DurationField, NumberField, numberIn, SelectField, TextField, textIn } 
 import { Table } from '../parts/list.tsx'
 import { useMay } from '../permissions.ts'
 import { useClient } from '../session.ts'
-
-/** The queue that gets the dead letters of all queues that name no other destination. */
-export const DEFAULT_DEAD_LETTERS = 'meshmq.dead-letters'
 
 interface Setting<Value> {
   readonly label: string
@@ -53,7 +51,7 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
   },
   ttlMs: { label: 'Message TTL', unset: 'none', text: duration, field: 'duration' },
   deleteExpired: { label: 'Delete expired messages', text: yesOrNo },
-  deadLetter: { label: 'Dead letters go to', unset: DEFAULT_DEAD_LETTERS, text: deadLetterText, field: 'text' },
+  deadLetter: { label: 'Dead letters go to', unset: DEAD_LETTERS, text: deadLetterText, field: 'text' },
   overflow: { label: 'Overflow', unset: 'none', text: String, field: ['reject', 'drop-oldest', 'reject-dead-letter'] },
   maxLength: { label: 'Maximum length', unset: 'no limit', text: count, field: 'number' },
   maxBytes: { label: 'Maximum bytes', unset: 'no limit', text: bytes, field: 'number' },

@@ -27,7 +27,6 @@ export {
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 export { CheckpointFormatError } from './checkpoint/format.ts'
 export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
-export { DEAD_LETTERS } from './delivery/dead-letters.ts'
 export type { DryRun } from './dry-run.ts'
 export { encodeBackfillFrame } from './entry/backfill-frame.ts'
 export {

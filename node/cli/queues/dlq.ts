@@ -1,6 +1,5 @@
 /** `meshmq dlq`: counts, shows and redrives dead letters, which are messages that have failed permanently. */
 import { type Command, Option } from 'commander'
-import { DEFAULT_DEAD_LETTER_QUEUE } from '../../../client/admin/dead-letter-counts.ts'
 import type {
   Client,
   DeadLetterCount,
@@ -12,6 +11,7 @@ import type {
 } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
@@ -43,7 +43,7 @@ interface RedriveOptions extends DlqOptions, Filter {
   readonly yes?: boolean
 }
 
-const aboutRedrive = `Without --id, --origin and --queue it moves only those in ${DEFAULT_DEAD_LETTER_QUEUE}.
+const aboutRedrive = `Without --id, --origin and --queue it moves only those in ${DEAD_LETTERS}.
 Ctrl-C ends the redrive.`
 
 export function addDlqCommands(program: Command): void {
@@ -185,12 +185,12 @@ async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<St
 async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<[queue: string, filter: Filter][]> {
   if (options.queue !== undefined) return [[options.queue, filterOf(options)]]
   const counts = (await client.deadLetterCounts()).filter((each) => matches(each, options))
-  const others = counts.filter(({ deadLetterQueue }) => deadLetterQueue !== DEFAULT_DEAD_LETTER_QUEUE)
+  const others = counts.filter(({ deadLetterQueue }) => deadLetterQueue !== DEAD_LETTERS)
   const sources = others.map(({ deadLetterQueue, queue, reason }): [string, Filter] => [
     deadLetterQueue,
     { origin: queue, reason },
   ])
-  return others.length === counts.length ? sources : [[DEFAULT_DEAD_LETTER_QUEUE, filterOf(options)], ...sources]
+  return others.length === counts.length ? sources : [[DEAD_LETTERS, filterOf(options)], ...sources]
 }
 
 async function printDeadLetterRecords(
@@ -212,7 +212,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     // Without `--queue` or `--origin`, only the default dead-letter queue is redriven. Scripts rely on that, since
     // applications may consume the other dead-letter queues themselves.
     const isNamed = options.queue !== undefined || options.origin !== undefined
-    const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEFAULT_DEAD_LETTER_QUEUE)
+    const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
     const count = sum(chosen)
     const where = to === undefined ? 'the queues that they came from' : `'${to}'`
     if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)

@@ -1,8 +1,8 @@
 /** `meshmq vhost`: adds, lists and removes the virtual hosts of AMQP clients. */
 import { type Command, Option } from 'commander'
-import { DEFAULT_DEAD_LETTER_QUEUE } from '../../../client/admin/dead-letter-counts.ts'
 import type { Client } from '../../../client/index.ts'
 import { defaultQueueTypes, type VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { prefixOf } from '../../../wire/model/virtual-host.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -71,9 +71,9 @@ async function removeVirtualHost(name: string, options: Flags): Promise<void> {
 /** Dead letters outlive their queues. An admin who may not read them is told nothing. */
 async function reportDeadLetters(client: Client, name: string): Promise<void> {
   const counts = await client
-    .queue(DEFAULT_DEAD_LETTER_QUEUE)
+    .queue(DEAD_LETTERS)
     .deadLetterCounts()
     .catch(() => [])
   if (!counts.some(({ queue }) => queue.startsWith(`${prefixOf(name)}.`))) return
-  printNote(`dead letters of '${name}' remain in ${DEFAULT_DEAD_LETTER_QUEUE}: see "meshmq dlq ls"`)
+  printNote(`dead letters of '${name}' remain in ${DEAD_LETTERS}: see "meshmq dlq ls"`)
 }

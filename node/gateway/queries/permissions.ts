@@ -3,9 +3,10 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { LINKS_STORE } from '../../../wire/model/links/link.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
 import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
-import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
+import type { Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
 /** Checks the queries of one session. Each call uses the current permissions and the current state. */

@@ -5,11 +5,16 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { exchangeNameProblem, patternProblem, queueNameProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import {
+  DEAD_LETTERS,
+  exchangeNameProblem,
+  patternProblem,
+  queueNameProblem,
+  streamNameProblem,
+} from '../../../wire/model/names.ts'
 import { exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
-import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {

@@ -1,6 +1,6 @@
 /** The commands that set and remove policies, with their permissions. */
 import { limits } from '../../../wire/limits.ts'
-import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { DEAD_LETTERS, exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import {
   type ListedPolicy,
   listedPolicyOf,
@@ -11,7 +11,6 @@ import {
 } from '../../../wire/model/policies/policy.ts'
 import { Regex } from '../../../wire/model/policies/regex.ts'
 import { allOf, Namespace, prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
-import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
 import { deny, denyInRoot } from '../routing/authorize.ts'

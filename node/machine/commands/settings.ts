@@ -1,5 +1,6 @@
 /** Parses changes of queue settings, and checks them against the other queues. */
 
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   type FixedSettings,
   type Overflow,
@@ -11,7 +12,7 @@ import {
 } from '../../../wire/model/queue-settings.ts'
 import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import { ttlMsMaxOf } from '../base/rules.ts'
-import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../delivery/dead-letters.ts'
+import { canKeepDeadLetters, deadLetterQueue } from '../delivery/dead-letters.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
 import { changeSettings, isWanted } from '../lifecycle/queues.ts'
 import { namedGroupRejection } from '../routing/exchanges.ts'

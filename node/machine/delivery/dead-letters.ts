@@ -34,7 +34,6 @@ import { finishJobs } from './flows/tracking.ts'
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
  */
-export { DEAD_LETTERS }
 
 /** The id of the default dead-letter queue. Generated ids are far higher. */
 const DEAD_LETTERS_ID = 1

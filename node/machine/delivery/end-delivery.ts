@@ -5,6 +5,7 @@
  * After it has ended deliveries, the caller updates the consumer's credit (`updateCredit` in lifecycle/consumers.ts).
  */
 
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
 import { hasKey } from '../backlog/keyed-messages.ts'
 import { type ErrorLocation, isPossiblePoison, withCrash, withFailure } from '../backlog/message-metadata.ts'
@@ -15,7 +16,7 @@ import { holdsRange, type Ranges } from '../base/ranges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
-import { DEAD_LETTERS, deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
+import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { finishDeliveredJobs, trackJobs } from './flows/tracking.ts'
 import { endJobs } from './results.ts'

@@ -4,9 +4,9 @@
  * each keeps its previous policies until its turn.
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import { POLICY_LOOKUP_WORK, REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK } from '../base/constants.ts'
-import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { AppliedPolicies } from '../state/policies/applied.ts'

@@ -4,7 +4,7 @@
  * count as use. A queue that a Redis push has created is checked in the same way, and deleted only if it is empty.
  */
 
-import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { idleListKeptMs, makePermanent } from '../delivery/transient.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 

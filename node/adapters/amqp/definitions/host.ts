@@ -1,6 +1,5 @@
 /** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
 
-import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import { overlaps } from '../../../../wire/model/permissions.ts'
 import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
@@ -11,7 +10,6 @@ import type { FileHost } from './file.ts'
  * The cluster's shared dead-letter queue. It may hold messages of all virtual hosts, so a user who is restricted to
  * some of them must not get access to it.
  */
-export { DEAD_LETTERS }
 
 /** An item of the file that is not imported, or only in part. */
 export interface Omission {

@@ -6,7 +6,7 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
-import { patternProblem } from '../../../../wire/model/names.ts'
+import { DEAD_LETTERS, patternProblem } from '../../../../wire/model/names.ts'
 import {
   covers,
   type FinePermission,
@@ -17,7 +17,7 @@ import {
 } from '../../../../wire/model/permissions.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
-import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
+import { beginsWithWildcard, type Host } from './host.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
 const LITERAL = String.raw`(?:[\w:-]|\\[.:-])+`

@@ -1,5 +1,6 @@
 /** Translates RabbitMQ's policies and operator policies to those of the cluster, and reports what does not carry over. */
 
+import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import {
   type Policy,
   type PolicyDefinition,
@@ -10,7 +11,7 @@ import {
 import { Regex, type StepCounter } from '../../../../wire/model/policies/regex.ts'
 import { matchesWithinBudget } from './expression.ts'
 import type { FilePolicy } from './file.ts'
-import { DEAD_LETTERS, type Host } from './host.ts'
+import type { Host } from './host.ts'
 import type { Topology } from './topology.ts'
 
 export function translatePolicies(host: Host, { queues, streams }: Topology): Policy[] {

@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
 import { changedUserMetadata } from '../../../../wire/model/management/metadata.ts'
 import { KNOWN_TAGS, rightsOfTags } from '../../../../wire/model/management/user-tags.ts'
+import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import {
   covers,
   finePermissions,
@@ -20,7 +21,7 @@ import { quotaProblem } from '../../../../wire/model/quotas.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'
-import { DEAD_LETTERS, type Host, type Omission } from './host.ts'
+import type { Host, Omission } from './host.ts'
 import { type PatternPermissions, translatePermissions } from './permissions.ts'
 import { expressionsMetadata } from './user-expressions.ts'
 

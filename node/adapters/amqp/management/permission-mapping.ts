@@ -1,5 +1,6 @@
 /** Changes a user's patterns to match RabbitMQ's three regular expressions for one virtual host. */
 import { MeshError } from '../../../../wire/errors.ts'
+import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import {
   finePermissions,
   hasKind,
@@ -10,7 +11,7 @@ import {
 } from '../../../../wire/model/permissions.ts'
 import { allOf, type Namespace, prefixIn } from '../../../../wire/model/virtual-host.ts'
 import { readRabbitFile } from '../definitions/file.ts'
-import { DEAD_LETTERS, Host, type Omission } from '../definitions/host.ts'
+import { Host, type Omission } from '../definitions/host.ts'
 import { translatePermissions } from '../definitions/permissions.ts'
 import type { Expressions } from '../definitions/user-expressions.ts'
 
