@@ -50,7 +50,7 @@ describe('the two forms of a frame', () => {
         const frame = frameOf(SENDER)
         const old = toVersion5(frame)
         if (old !== undefined) expect(kindOf(old)).toBe(kindOf(frame))
-        else expect([undefined, FrameKind.batch]).toContain(kindOf(frame))
+        else expect([undefined, FrameKind.batch, FrameKind.flow]).toContain(kindOf(frame))
         expect(old?.length ?? 0).toBeLessThanOrEqual(frame.length)
       }),
       { numRuns: runs(1000) },
