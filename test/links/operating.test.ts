@@ -1,12 +1,13 @@
 /** The commands, permissions, errors and metrics of links. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import type { LinkOptions } from '../../client/index.ts'
 import { LINKS_STORE, linkStatsOf } from '../../wire/model/links/link.ts'
 import { CliProcess, runCli } from '../cli/run-cli.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { append, run, startCell, stopped, untilBodies, untilLink } from './scene.ts'
+import { TcpProxy } from '../support/tcp-proxy.ts'
+import { append, PATIENTLY, run, startCell, stopped, untilBodies, untilLink } from './scene.ts'
 
 it('meshmq link runs, lists, skips, resets and removes, with a login for each cluster', async () => {
   const startSecured = async () => {
@@ -49,6 +50,21 @@ it('meshmq link runs, lists, skips, resets and removes, with a login for each cl
   expect(JSON.parse((await link('ls --json')).stdout)).toMatchObject([{ state: 'running', copied: 2, skipped: 1 }])
   await link('rm l')
   await expect.poll(() => runner.child.exitCode, { timeout: 60_000 }).toBe(0)
+}, 180_000)
+
+it('meshmq link run waits for clusters that are down at its start', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  const from = closeAfterTest(await TcpProxy.to(a.mesh.url('n1')))
+  const to = closeAfterTest(await TcpProxy.to(b.mesh.url('n1')))
+  for (const proxy of [to, from]) proxy.break()
+  await append(a, 1)
+  const runner = new CliProcess(['link', 'run', 'l', '--from', from.url, '--stream', 's', '-s', to.url])
+  onTestFinished(() => void runner.child.kill('SIGKILL'))
+  for (const proxy of [to, from]) {
+    await expect.poll(() => runner.stderr, PATIENTLY).toMatch(new RegExp(`${proxy.url}.*trying again`))
+    proxy.restore()
+  }
+  await untilBodies(b, [1])
 }, 180_000)
 
 it('A runner rejects a link that cannot work or would double messages, and creates nothing', async () => {

@@ -19,6 +19,8 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   readonly server?: readonly string[]
   /** The source of a link has its own variables, so that it never gets the credentials of the destination. */
   readonly isLinkSource?: boolean
+  /** For a command that runs as a service: the first connection is retried for as long as the cluster is down. */
+  readonly waitsForCluster?: boolean
 }
 
 /** The default addresses of `meshmq dev`. */
@@ -112,16 +114,18 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
     if (connected !== undefined && !quietClients.has(connected)) printWarning(message, fields)
   }
   try {
-    const connecting = connect({
-      servers,
-      name: 'meshmq-cli',
-      connectTimeoutMs: password === undefined ? CONNECT_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
-      signal: stop,
-      logger: { debug() {}, info() {}, warn, error: warn },
-      ...(token === undefined ? {} : { token }),
-      ...(user === undefined ? {} : { user, password: password! }),
-      ...(tls === undefined ? {} : { tls }),
-    })
+    const attempt = () =>
+      connect({
+        servers,
+        name: 'meshmq-cli',
+        connectTimeoutMs: password === undefined ? CONNECT_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
+        signal: stop,
+        logger: { debug() {}, info() {}, warn, error: warn },
+        ...(token === undefined ? {} : { token }),
+        ...(user === undefined ? {} : { user, password: password! }),
+        ...(tls === undefined ? {} : { tls }),
+      })
+    const connecting = options.waitsForCluster ? retryWhileDown(attempt) : attempt()
     const client = await hintWhile(`waiting for a cluster at ${shown(servers)}`, connecting)
     connected = client
     // Make a feature that needs a newer machine version fail at once. By default the SDK waits for a rolling upgrade to
@@ -132,6 +136,19 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
     if (options.isLinkSource && error instanceof MeshError && error.code === 'Unauthorized')
       throw new MeshError(error.code, `at the source: ${error.message}; see --from-context and MESHMQ_FROM_TOKEN`)
     throw stop.aborted ? stop.reason : withAdvice(error, options)
+  }
+}
+
+/** Needs no backoff of its own, since an attempt fails with these codes only at its timeout. Prints each new cause. */
+async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
+  for (let printed = ''; ; ) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!(error instanceof MeshError) || (error.code !== 'Connection' && error.code !== 'NoQuorum')) throw error
+      if (error.message !== printed) printNote(`${error.message}; trying again`)
+      printed = error.message
+    }
   }
 }
 

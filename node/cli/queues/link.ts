@@ -85,16 +85,16 @@ function withBothClients(
   options: Flags,
   use: (from: Client, to: Client, stop: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const { from: server, fromContext: context } = options
+  const { from: server, fromContext: context, waitsForCluster = false } = options
   if (!server && !context) throw new MeshError('Validation', 'name the source with --from or --from-context')
-  const source = { ...(server && { server }), ...(context && { context }), isLinkSource: true }
+  const source = { ...(server && { server }), ...(context && { context }), isLinkSource: true, waitsForCluster }
   return withStoppableClient(options, (to) => withStoppableClient(source, (from, stop) => use(from, to, stop)))
 }
 
 async function runUntilStopped(name: string, options: Flags): Promise<void> {
   const { stream, into, start, maxHops } = options
   const { runLink } = await import('../../../client/index.ts')
-  await withBothClients(options, async (from, to, signal) => {
+  await withBothClients({ ...options, waitsForCluster: true }, async (from, to, signal) => {
     printHint(`running the link '${name}'; Ctrl-C ends it`)
     await runLink({ name, from, stream, to, into, start, maxHops, signal })
     if (!signal.aborted) printNote(`the link '${name}' was removed`)
