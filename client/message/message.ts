@@ -432,7 +432,9 @@ export class Delivery extends LazyContent implements FlowMessage {
     const isParent = decodeMessage(this.row.message).properties?.childCount !== undefined
     const results = isParent ? await this.holder.childResults(this) : []
     if (schema === undefined) return results as R[]
-    const validations = results.map((result, i) => validateBody(schema, result, `the result of children[${i}]`))
+    const validations = results.map((result, i) =>
+      validateBody(schema, result, `the result of children[${i}]`, 'result'),
+    )
     return (await Promise.all(validations)).map((checked) => {
       if (checked.error !== undefined) throw checked.error
       return checked.value as R

@@ -59,15 +59,16 @@ export function schemaArgument(call: string, given: StandardSchema | undefined):
 
 /**
  * Validates a body with the schema, and never throws. For an invalid body the result has an error that begins with
- * `subject`, a description of the message, and lists the paths of the invalid values.
+ * `subject`, a description of the message, and lists the paths of the invalid values, which begin with `root`.
  */
 export function validateBody(
   schema: StandardSchema,
   body: unknown,
   subject: string,
+  root = 'body',
 ): ValidationResult | Promise<ValidationResult> {
   const read = (result: SchemaResult<unknown>): ValidationResult =>
-    result.issues === undefined ? { value: result.value } : { error: validationError(subject, result.issues) }
+    result.issues === undefined ? { value: result.value } : { error: validationError(subject, root, result.issues) }
   const fail = (error: unknown): ValidationResult => {
     const problem = `the schema for ${subject} failed: ${errorText(error)}`
     return { error: new MeshError('Validation', problem, { cause: error }) }
@@ -133,10 +134,10 @@ export function awaitValidation(
   })
 }
 
-function validationError(subject: string, issues: readonly SchemaIssue[]): MeshError {
+function validationError(subject: string, root: string, issues: readonly SchemaIssue[]): MeshError {
   const texts = issues.slice(0, ISSUES_SHOWN).map(({ message, path = [] }) => {
     const keys = path.map((step) => (typeof step === 'object' ? step.key : step))
-    return `${formatPath('body', keys.map(stepOf))}: ${message}`
+    return `${formatPath(root, keys.map(stepOf))}: ${message}`
   })
   if (issues.length > ISSUES_SHOWN) texts.push(`and ${issues.length - ISSUES_SHOWN} more`)
   return new MeshError('Validation', `${subject} does not fit its schema: ${texts.join('; ')}`)

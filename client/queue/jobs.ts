@@ -191,7 +191,7 @@ export class JobQueries {
     const field = job.state === 'completed' ? 'result' : 'progress'
     const schema = this.#schemas[field]
     if (schema === undefined || job.omitted !== undefined || (field === 'progress' && !(field in job))) return job
-    const checked = await validateBody(schema, job[field], `the ${field} of the job ${job.id}`)
+    const checked = await validateBody(schema, job[field], `the ${field} of the job ${job.id}`, field)
     if (checked.error !== undefined) throw checked.error
     return { ...job, [field]: checked.value }
   }

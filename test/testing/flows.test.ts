@@ -198,7 +198,9 @@ it("validates children's results with a schema", async () => {
   const numbers = await parent.childResults!(z.coerce.number())
   expectTypeOf(numbers).toEqualTypeOf<number[]>()
   expect(numbers).toEqual([1, 2])
-  await expect(parent.childResults!(z.number())).rejects.toThrow('the result of children[1] does not fit')
+  await expect(parent.childResults!(z.number())).rejects.toThrow(
+    'the result of children[1] does not fit its schema: result: ',
+  )
 })
 
 it('checks the type of each body against the handle of its queue', async () => {

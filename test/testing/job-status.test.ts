@@ -86,7 +86,7 @@ it('types and validates results and progress', async () => {
   expect(result).toBe(7)
   const message = await take()
   await message.progress!('half')
-  await expect(typed.status(bad.id)).rejects.toThrow(/the progress of the job .* does not fit its schema/)
+  await expect(typed.status(bad.id)).rejects.toThrow(/the progress of the job .* does not fit its schema: progress: /)
   await message.ack({ result: 8 })
   await expect(typed.result(bad.id)).rejects.toMatchObject({ code: 'Validation' })
   expect(await typed.jobs()).toMatchObject([{ omitted: 'unreadable' }, { result: 7 }])
