@@ -36,6 +36,7 @@ it('a half-finished flow is restored from a backup, shown to operators, and fini
   expect(await printed('message', 'ls', 'reports', '--state', 'blocked')).toContain(id)
   expect(await printed('queue', 'ls', 'reports')).toMatch(/BLOCKED\nreports.*1\n$/)
   expect(await printed('top', '--once', '--search', 'reports')).toMatch(/BLOCKED\nreports.* 1\n$/)
+  expect(await printed('top', '--once', '--sort', 'blocked')).toMatch(/BLOCKED\nreports.* 1\n./)
   const metrics = await fetch(new URL('/metrics', url.replace(/^ws/, 'http')))
   expect(await metrics.text()).toContain('meshmq_queue_messages_blocked{queue="reports"} 1')
 
