@@ -18,27 +18,27 @@ export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
 /**
  * Lists all jobs of a job's flow, or the job's children with their results, from the job number `from` on. Returns
  * undefined unless the job is in the queue `name`. The whole flow is also listed for a job that has ended there.
- * With `from` -1, the page of a flow has only the named job.
+ * The page of `'job'` has only the named job's row of that list.
  */
 export function flowPageOf(
   { flows }: State,
-  what: 'flow' | 'childResults',
+  what: 'flow' | 'job' | 'childResults',
   name: string,
   id: JobId,
   from: number,
 ): StoredFlowPage | undefined {
   const named = flows.find(id)
-  const isWhole = what === 'flow'
-  if (named === undefined || (named.queue?.name !== name && !(isWhole && named.queueName === name))) return undefined
+  const hasResults = what === 'childResults'
+  if (named === undefined || (named.queue?.name !== name && (hasResults || named.queueName !== name))) return undefined
   const { flow, continues } = named
   const jobs: StoredFlowPage['jobs'] = []
-  const span = from < 0 ? ([named.number, named.number + 1] as const) : ([0, flow.jobs.length] as const)
-  const [first, end] = isWhole ? span : [named.number + 1, named.end]
+  const span = what === 'job' ? ([named.number, named.number + 1] as const) : ([0, flow.jobs.length] as const)
+  const [first, end] = hasResults ? [named.number + 1, named.end] : span
   for (let number = Math.max(first, from), bytes = 0; number < end; number++) {
     const job = flow.jobs[number]!
-    if (!isWhole && job.parent !== named) continue
+    if (hasResults && job.parent !== named) continue
     if (jobs.length === PAGE_JOBS_MAX || bytes >= PAGE_BYTES_MAX) return { jobs, continues, next: String(number) }
-    const value = isWhole ? undefined : job.result
+    const value = hasResults ? job.result : undefined
     const state = isInOwnQueue(job) && !isDropped(job) ? job.state : (job.outcome ?? 'removed')
     jobs.push({ sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value })
     if (typeof value === 'object') bytes += value.bytes

@@ -70,9 +70,8 @@ export class JobReads {
   ): Promise<FlowPage | null> {
     if (id === undefined) throw new MeshError('Validation', 'the query names no message')
     if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
-    // The position -1 asks for the named job alone.
-    const from = what === 'flow' && max === 1 && after === '0' ? -1 : Number(after)
-    const page = this.#machine.queues.flowPage(what === 'flow' ? what : 'childResults', name, id, from)
+    const part = max === 1 && after === '0' ? 'job' : 'flow'
+    const page = this.#machine.queues.flowPage(what === 'flow' ? part : 'childResults', name, id, Number(after))
     if (page === undefined) return null
     const jobs: FlowRow[] = []
     for (const { sequence, depth, queue, state, value } of page.jobs) {
