@@ -27,6 +27,7 @@ const operations = {
   sqsReceives: 5_200,
   lateDeletes: 660,
   sdkWrites: 6_000,
+  flowParents: 300,
   boundPublishes: 760,
   rejections: 680,
   streamDeadLetters: 1_800,

@@ -14,6 +14,8 @@ export interface Written {
   /** The records of an aborted transaction count as refused. */
   outcome: 'unknown' | 'confirmed' | 'refused'
   offset?: number
+  /** The jobs that it waits for, if it is a parent in a flow. */
+  children?: readonly Written[]
   wasRead?: boolean
   /** A client has asked for its removal. */
   mayBeRemoved?: boolean

@@ -40,6 +40,11 @@ export const mutations: readonly Mutation[] = [
     "action: 'release'",
     "action: 'ack'",
   ]),
+  mutate('release a parent after its first child', 'a parent runs after all its children', [
+    'node/machine/delivery/flows/tracking.ts',
+    'job.parent.unfinished--',
+    'job.parent.unfinished = 0',
+  ]),
   mutate('ignore a late delete', 'any receipt handle deletes its message', without('settlesLate')),
   mutate('hide a value behind a queue of its name', 'a value stays readable', without('sharesKeyNames')),
   mutate('refuse a push to the front', 'a worker can give a job back', without('usesBothListEnds')),

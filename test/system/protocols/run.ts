@@ -13,6 +13,7 @@ import type { Swarm } from '../swarm.ts'
 import { audit, streamReader } from './audit.ts'
 import { tableWriter } from './compaction.ts'
 import type { ProtocolCounts } from './coverage.ts'
+import { flowWorker } from './flows.ts'
 import { History } from './history.ts'
 import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
 import { nameSharer } from './new-names.ts'
@@ -49,6 +50,8 @@ const ROLE_CHANCE = 0.7
 const SNS_SEEDS = 4
 /** One seed in this many may have a compacted topic. */
 const TABLE_SEEDS = 5
+/** One seed in this many may have flows. */
+const FLOW_SEEDS = 6
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -75,7 +78,11 @@ export async function runProtocolSeed(
         network.scheduler.after(random.exponential(DAMAGE_EVERY_MS), damage)
       }
       if (seed % DAMAGE_SEEDS === 0) network.scheduler.after(DAMAGE_EVERY_MS, damage)
-      const rare = { ...(seed % SNS_SEEDS === 0 && { snsPublisher }), ...(seed % TABLE_SEEDS === 0 && { tableWriter }) }
+      const rare = {
+        ...(seed % SNS_SEEDS === 0 && { snsPublisher }),
+        ...(seed % TABLE_SEEDS === 0 && { tableWriter }),
+        ...(seed % FLOW_SEEDS === 0 && { flowWorker }),
+      }
       for (const [name, role] of Object.entries({ ...roles, ...rare })) {
         if (!random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
