@@ -31,6 +31,9 @@ const TIMER_FRACTION = 1 / 3
 /** The most data applied in one event-loop turn, so that other work is not starved. */
 const APPLY_BYTES_MAX = 1024 * 1024
 
+/** After this time, no further entry is applied in the same event-loop turn, since a few bytes can cause much work. */
+const APPLY_MS_MAX = 25
+
 /**
  * The most outgoing messages that wait for one disk sync. Beyond it the oldest are dropped, as a network might drop
  * them. The limit is needed because a leader sends an append with each heartbeat, and a disk may stall for days.
@@ -72,6 +75,8 @@ export class RaftDriver {
   readonly #writes: Write[] = []
   /** The index up to which the core has told the driver to apply entries. A checkpoint installed since may be ahead. */
   #committedIndex: LogIndex = 0
+  /** The index of the last expensive entry before which the driver has ended a turn. */
+  #expensiveIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
   /**
@@ -368,11 +373,12 @@ export class RaftDriver {
 
   // ---- state machine
 
-  /** Applies committed entries, a limited amount of data per event-loop turn. */
+  /** Applies committed entries, with limits on data and time per event-loop turn. */
   #apply(): void {
     if (this.#isReading) return
     const last = this.#committedIndex
     let bytes = 0
+    let deadlineMs: number | undefined
     while (this.#core.appliedIndex < last && !this.#isStopped && this.#machine.isPaused !== true) {
       if (bytes >= this.#applyBytesMax) {
         this.#markDirty()
@@ -383,10 +389,40 @@ export class RaftDriver {
         this.#readBack(last)
         break
       }
+      if (this.#postpones(entry)) {
+        this.#endTurn()
+        break
+      }
+      deadlineMs ??= this.#clock.now() + APPLY_MS_MAX
       this.#applyEntry(entry)
       bytes += entry.data.length
+      if (this.#clock.now() >= deadlineMs) {
+        this.#endTurn()
+        break
+      }
     }
     this.#pendingReads.applied(this.#core.appliedIndex)
+  }
+
+  /**
+   * Returns true once for an expensive entry, which all members should apply at the same time. An idle member would take
+   * the others' silence for a failure, while a busy one counts little of its own stall (ADR 58).
+   */
+  #postpones(entry: Entry): boolean {
+    if (entry.index <= this.#expensiveIndex || !this.#machine.isExpensive?.(entry)) return false
+    this.#expensiveIndex = entry.index
+    return true
+  }
+
+  /**
+   * Leaves the remaining entries to the next turn, so that the transport can send. A leader contacts its peers now,
+   * since the heartbeats of its timer would take several more turns, and each of them may be long.
+   */
+  #endTurn(): void {
+    if (this.#isStopped) return
+    this.#core.contactPeers()
+    this.#process(this.#core.ready())
+    this.#markDirty()
   }
 
   #applyEntry(entry: Entry): void {
@@ -401,8 +437,8 @@ export class RaftDriver {
   #readBack(last: LogIndex): void {
     this.#isReading = true
     const installs = this.#installs
-    const from = this.#core.appliedIndex + 1
-    const onRead = (entries: Entry[]) =>
+    let from = this.#core.appliedIndex + 1
+    const onRead = (entries: Entry[]): void =>
       this.#run(() => {
         // A checkpoint was installed during the read. It reflects these entries already, and the log may have dropped
         // them.
@@ -412,9 +448,17 @@ export class RaftDriver {
           entries[0]?.index === from,
           () => `storage read ${entries[0]?.index} for ${from}, which is to be applied`,
         )
-        for (const entry of entries) {
+        const deadlineMs = this.#clock.now() + APPLY_MS_MAX
+        for (const [i, entry] of entries.entries()) {
           // The machine may have paused during the read, or at an entry. The others are read again when it resumes.
           if (entry.index > last || this.#isStopped || this.#machine.isPaused === true) return
+          if (this.#postpones(entry) || (i > 0 && this.#clock.now() >= deadlineMs)) {
+            this.#pendingReads.applied(this.#core.appliedIndex)
+            this.#isReading = true
+            from = entry.index
+            this.#endTurn()
+            return this.#clock.defer(() => onRead(entries.slice(i)))
+          }
           this.#applyEntry(entry)
         }
       })

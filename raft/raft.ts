@@ -245,6 +245,11 @@ export class Raft {
     if (state.role === 'leader') leader.expediteCommit(state, id)
   }
 
+  /** Makes a leader send heartbeats and its commit index at once. Has no effect on other members. */
+  contactPeers(): void {
+    if (this.#state.role === 'leader') leader.contactPeers(this.#state)
+  }
+
   /** Tells the core that the write identified by `token`, and all writes before it, are synced to disk. */
   persisted(token: PersistToken): void {
     const state = this.#state

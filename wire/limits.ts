@@ -277,6 +277,8 @@ export const limits = {
   flowJobsMax: 1_000_000,
   /** The jobs of flows that one log entry visits for a purge or a deletion. Later entries visit the others. */
   flowJobsPerSweepMax: 16_384,
+  /** The parents that a log entry releases after it has completed their last children. Later entries release the others. */
+  flowReleasesPerEntryMax: 5_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** The highest `maxAttempts` of a queue or a message. */

@@ -23,6 +23,7 @@ import { captureForHash, type Hashing, hashState } from './checkpoint/state-hash
 import { recordExistingDefaults } from './commands/defaults.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
+import { isExpensiveEntry } from './delivery/flows/cost.ts'
 import { refillGroups } from './delivery/groups.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { applyTtl } from './delivery/ttl.ts'
@@ -114,6 +115,11 @@ export class Machine {
     endWaits(context, postponedGroups)
     for (const [reason, count] of context.deaths ?? []) context.effects.push({ type: 'deadLettered', reason, count })
     return context.effects
+  }
+
+  /** Whether this entry may take long, if it is applied next. */
+  isExpensive(data: Uint8Array): boolean {
+    return isExpensiveEntry(this.#state, data)
   }
 
   /** How much of each work budget the last decodable entry used. Undefined before the first such entry. */

@@ -329,6 +329,10 @@ export class Replica implements StateMachine {
     return this.#captures > 0 || this.#node.segments.isBehind
   }
 
+  isExpensive(entry: Entry): boolean {
+    return entry.type === EntryType.command && this.machine.isExpensive(entry.data)
+  }
+
   apply(entry: Entry): void {
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)

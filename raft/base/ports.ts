@@ -101,6 +101,8 @@ export interface InstallOffer {
 /** The replicated state machine and its host. The driver passes each committed entry once per process, in log order. */
 export interface StateMachine {
   apply(entry: Entry): void
+  /** Whether the next entry may take long to apply. A leader then tells its peers of the commit before it begins. */
+  isExpensive?(entry: Entry): boolean
   /** While this is true, the driver applies no committed entries. Call RaftDriver.resume() when it has become false. */
   readonly isPaused?: boolean
   onRoleChange(change: RoleChange): void

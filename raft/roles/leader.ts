@@ -105,6 +105,12 @@ function quorumActiveTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }
 
+/** Sends all peers a heartbeat and the commit index. A heartbeat alone commits only what a peer has acknowledged. */
+export function contactPeers(state: RaftState): void {
+  sendHeartbeats(state)
+  for (const { member } of state.progress) expediteCommit(state, member.id)
+}
+
 function sendHeartbeats(state: RaftState): void {
   state.heartbeatElapsedTicks = 0
   const { commitIndex } = state.log

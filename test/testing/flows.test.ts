@@ -222,3 +222,15 @@ it('checks the type of each body against the handle of its queue', async () => {
   ]
   for (const send of wrong) await expect(send()).rejects.toMatchObject({ code: 'Validation' })
 })
+
+it('keeps the options of each child among its neighbors in one queue', async () => {
+  await report([
+    page(1),
+    page(2),
+    page(3, { priority: 9 }),
+    page(4, { delayMs: 60_000 }),
+    page(5),
+    page(6, { children: [page(7)] }),
+  ])
+  expect((await pages.receive({ max: 9 })).map(({ body }) => body)).toEqual([3, 1, 2, 5, 7])
+})

@@ -68,16 +68,24 @@ export function applyFlow(
   flow.active = count
   state.flows.add(flow)
   for (const [i, shape] of shapes.entries()) {
-    const { routed, attributes, name } = messages[i]!
-    const queue = routed.queues[0]!
+    const queue = messages[i]!.routed.queues[0]!
     const job = state.flows.addJob(flow, shape, queue.name)
     if (job.parent !== undefined) job.parent.unfinished++
     if (hasChildren(shapes, i)) job.state = 'blocked'
     setQueue(job, queue)
-    session.lastSequence++
+  }
+  for (let i = 0, alikeEnd = 0, orderedEnd = 0; i < count; ) {
+    const { routed, attributes, name } = messages[i]!
+    if (i === alikeEnd) alikeEnd = frame.rangeEnd(i)
+    if (i === orderedEnd) orderedEnd = frame.orderedEnd(i, alikeEnd)
+    // Consecutive jobs without children are stored as one range, like plain messages.
+    let end = i + 1
+    if (!hasChildren(shapes, i)) while (end < orderedEnd && !hasChildren(shapes, end)) end++
+    session.lastSequence += end - i
     mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
-    store(context, routed, frame, i, 1, attributes)
+    store(context, routed, frame, i, end - i, attributes)
     if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
+    i = end
   }
   return count
 }

@@ -15,6 +15,7 @@ import { expire, routeDeferred } from '../delivery/dead-letters.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
+import { withJobCost } from '../delivery/flows/cost.ts'
 import { isBehind, scanWorkOf } from '../delivery/groups.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
@@ -51,12 +52,14 @@ const rules: TimerRules = {
     return session.consumers.size
   },
   visibility: (context, { consumer }) => expireDeliveries(context, consumer),
-  release: (context, { queue }, most) => releaseDelayed(context, queue, most),
-  expiry: (context, { queue }, most) => expireMessages(context, queue, most),
+  release: (context, { queue }, most) => withJobCost(queue, most, (count) => releaseDelayed(context, queue, count)),
+  expiry: (context, { queue }, most) => withJobCost(queue, most, (count) => expireMessages(context, queue, count)),
   redrive: (context, { redrive }, most) =>
-    continueRedrive(context, redrive, most, (letter) => recreateList(context, letter, redrive.user)),
+    withJobCost(redrive.queue, most, (count) =>
+      continueRedrive(context, redrive, count, (letter) => recreateList(context, letter, redrive.user)),
+    ),
   overflow(context, { queue }, most) {
-    const dropped = dropFrom(context, queue, most)
+    const dropped = withJobCost(queue, most, (count) => dropFrom(context, queue, count))
     if (!isOverLimit(context.state, queue)) context.state.timers.stop(queue.overflow)
     return dropped
   },
@@ -72,7 +75,7 @@ const rules: TimerRules = {
   dedup: ({ state }, _due, most) => removeExpiredIds(state, most),
   policyUpdate: (context, _due, most) => updatePendingInTimer(context, most),
   results: ({ state }, { queue }, most) => expireResults(state, queue, most),
-  schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
+  schedule: (context, { queue }, most) => withJobCost(queue, most, (count) => enqueueScheduled(context, queue, count)),
   idleExpiry({ state }, { queue }) {
     const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
     // A queue that other queues name for their dead letters is not deleted, even if it is idle.

@@ -322,6 +322,9 @@ export const FLOW_WORK_PER_ENTRY_MAX = 16_384
 /** The cost of finding a job's message and taking it out of its list, in the unit of FLOW_WORK_PER_ENTRY_MAX. */
 export const FLOW_MESSAGE_WORK = 64
 
+/** The cost of expiring or moving a message in a queue with many jobs of flows, in the unit of WORK_PER_ENTRY_MAX. */
+export const FLOW_JOB_WORK = 16
+
 /**
  * Results of children may take a user to this multiple of the quota `diskBytes`. The quota itself would be too strict,
  * since a backlog may fill it, and the flows in that backlog must still be able to finish.

@@ -16,6 +16,7 @@ import { type Queue, type State, settingOf } from '../state/state.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
 import { dispatch, watchRemoval } from './dispatch.ts'
 import { overflowOf } from './enqueue.ts'
+import { withJobCost } from './flows/cost.ts'
 
 /** Whether the `overflow` of any of the queues rejects publishes when that queue is full. Runs for each publish. */
 export function mayReject(state: State, queues: readonly Queue[]): boolean {
@@ -131,7 +132,7 @@ export function settleArrivals(context: ApplyContext): void {
     overLimit.clear()
     context.zeroTtlQueues = undefined
     for (const queue of full) {
-      context.work -= 1 + dropFrom(context, queue, context.work)
+      context.work -= 1 + withJobCost(queue, context.work, (most) => dropFrom(context, queue, most))
       // If the entry's budget ran out, the queue's overflow timer drops the remaining excess messages.
       if (isOverLimit(context.state, queue)) context.state.timers.setNoLater(queue.overflow, context.state.timeMs)
     }

@@ -92,7 +92,7 @@ export function endJobs(
 export function storeChildFailure(
   context: ApplyContext,
   queue: Queue,
-  id: JobId,
+  { session, sequence }: JobId,
   { index, position }: MessageRange,
   child: FailedChild,
 ): void {
@@ -100,7 +100,17 @@ export function storeChildFailure(
   if (rule === undefined) return
   const { timeMs, wallMs } = context.state
   const message = { index, position }
-  store(context, queue, rule, { ...id, state: 'failed', attempt: 0, timeMs, wallMs, value: undefined, message, child })
+  store(context, queue, rule, {
+    session,
+    sequence,
+    state: 'failed',
+    attempt: 0,
+    timeMs,
+    wallMs,
+    value: undefined,
+    message,
+    child,
+  })
 }
 
 function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule, result: JobResult): void {

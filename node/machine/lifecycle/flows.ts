@@ -13,10 +13,7 @@ import type { FlowJob } from '../state/flows/table.ts'
 import type { Queue, State } from '../state/state.ts'
 import { rangeOfHandle, removeWaiting } from './single-messages.ts'
 
-/**
- * Runs after the frames of each entry. Each release follows an acknowledgement of this entry, which bounds their number.
- * All other work has a budget, and later entries continue it (`Machine.nextTimerMs`).
- */
+/** Runs after the frames of each entry. All work has a budget, and later entries continue it (`Machine.nextTimerMs`). */
 export function continueFlows(context: ApplyContext): void {
   const { unblocked, due } = context.state.flows
   sweep(context.state)
@@ -30,7 +27,9 @@ export function continueFlows(context: ApplyContext): void {
       work += FLOW_MESSAGE_WORK
     }
   }
-  if (unblocked.length > 0) for (const job of unblocked.splice(0)) unblock(context, job)
+  if (unblocked.length === 0) return
+  for (const job of unblocked.splice(0, limits.flowReleasesPerEntryMax)) unblock(context, job)
+  for (const job of unblocked.splice(0)) if (isBlocked(job)) due.put(job)
 }
 
 /** Ends the dropped jobs of the next flows, and has their redriven parents checked. */
@@ -55,7 +54,7 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   if (isRetry) return enqueue(context, queue, { ...range, ...context.nextOrderKey(1) })
   if (job.failedChild === 0) return enqueueDelayed(context, queue, range)
   const { id, queueName, outcome } = job.flow.jobs[job.failedChild]!
-  const child = { ...id, queue: queueName, outcome: outcome! }
+  const child = { session: id.session, sequence: id.sequence, queue: queueName, outcome: outcome! }
   queue.settled++
   context.state.totals.died++
   storeChildFailure(context, queue, job.id, range, child)

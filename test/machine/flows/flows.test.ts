@@ -5,6 +5,7 @@ import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
 import { bytesOf } from '../support/checkpoints.ts'
+import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
 import { codeOf, messagesOf, resultOf } from '../support/world.ts'
 import { flowFrame } from './frames.ts'
 
@@ -99,6 +100,49 @@ it('releases a redriven parent when the redrive ends without its child', () => {
   expect(stats('parents').blocked).toBe(1)
   world.advance(2000)
   expect(stats('parents').ready).toBe(1)
+})
+
+it('leaves the parents beyond the limit of one entry to the next', () => {
+  const { flowReleasesPerEntryMax } = limits
+  onTestFinished(() => void Object.assign(limits, { flowReleasesPerEntryMax }))
+  Object.assign(limits, { flowReleasesPerEntryMax: 2 })
+  const { world, client, send, stats, complete } = flowScene()
+  for (let i = 0; i < 5; i++) send(1)
+  complete(client.consume('children').consumer, 1, 5, 1)
+  expect(stats('parents')).toMatchObject({ ready: 2, blocked: 3 })
+  expect([world.finish().entries, stats('parents').ready]).toEqual([1, 5])
+})
+
+it('predicts that an entry is expensive if it creates or settles many jobs', () => {
+  const { world, client } = flowScene()
+  const isExpensive = (...frames: TestFrame[]) =>
+    world.machine.isExpensive(
+      entryOf(
+        0,
+        frames.map((frame) => encodeFrame(frame)),
+      ),
+    )
+  const { consumer } = client.consume('children')
+  const acks = (count: number) =>
+    client.settleFrame({ consumer, firstDelivery: 1, count, outcome: SettleOutcome.accepted, ms: 0 })
+  const flows = [999, 999].map((children) => flowFrame(client, 'parents', Array(children).fill('children')))
+  const plain = client.publishFrame(...Array(2_000).fill('#children'))
+  expect([isExpensive(flows[0]!), isExpensive(plain, acks(2_000)), isExpensive(...flows)]).toEqual([false, false, true])
+  world.apply(...flows)
+  expect([isExpensive(acks(5_000)), isExpensive(acks(1_998), acks(2))]).toEqual([false, true])
+  expect(isExpensive({ kind: 'node', command: { type: 'advance' } })).toBe(true)
+  const afterTimeout = entryOf(world.machine.nextTimerMs()!, [encodeFrame(plain)])
+  expect([isExpensive(plain), world.machine.isExpensive(afterTimeout)]).toEqual([false, true])
+})
+
+it('spreads a move of many jobs over several entries', () => {
+  const { world, client, send, stats } = flowScene()
+  send(1_100)
+  client.control({ type: 'move', queue: 'children', to: 'parents' })
+  world.apply()
+  expect(stats('parents').ready).toBe(512)
+  for (let entries = 0; entries < 2; entries++) world.advance(1)
+  expect(stats('parents')).toMatchObject({ ready: 1_100, blocked: 1 })
 })
 
 it('spreads the failure of many parents over several entries', () => {

@@ -13,8 +13,8 @@ import { withRandomPipelines } from '../redis/mixed-log.ts'
 const BATCHES_MAX = 100
 
 it('Flows among all other features break no invariant, and restarts change nothing', () => {
-  const { flowJobsPerSweepMax } = limits
-  onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax }))
+  const { flowJobsPerSweepMax, flowReleasesPerEntryMax } = limits
+  onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax, flowReleasesPerEntryMax }))
   Object.assign(limits, { flowJobsPerSweepMax: 3 })
   const missing = new Set<unknown>([
     ...flowJobStates,
@@ -35,6 +35,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
       missing.delete(job.outcome === undefined ? 'a released parent' : 'a redriven parent')
   }
   const property = fc.property(randomLog, (log) => {
+    Object.assign(limits, { flowReleasesPerEntryMax: randomOf(log).oneOf(0, 1, flowReleasesPerEntryMax) })
     const draw = randomFlows(randomOf(log))
     const applied = withRandomPipelines(log, (machine, id) => {
       for (const { jobs } of machine.inspect(({ flows }) => flows.byId.values())) jobs.forEach(see)

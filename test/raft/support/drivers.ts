@@ -63,8 +63,8 @@ export class World {
   readonly mesh = new Mesh(this.clock)
   readonly nodes: DriverNode[]
 
-  constructor(ids: readonly string[] = IDS) {
-    this.nodes = ids.map((id) => new DriverNode(id, ids, this.clock, this.mesh))
+  constructor(ids: readonly string[] = IDS, more: Partial<RaftDriverOptions> = {}) {
+    this.nodes = ids.map((id) => new DriverNode(id, ids, this.clock, this.mesh, undefined, undefined, more))
     for (const node of this.nodes) node.driver.start()
   }
 

@@ -120,7 +120,7 @@ export class Flows<Queue> {
   jobs = 0
   /** The parents whose last child the current entry has completed. Empty between entries. */
   readonly unblocked: FlowJob<Queue>[] = []
-  /** The parents that have yet to react to a child's failure or to their own removal, in the order of the log. */
+  /** The parents that have yet to react to a child's end or to their own removal, in the order of the log. */
   readonly due = new Heap<FlowJob<Queue>>(
     {
       of: ({ slot }) => slot,
