@@ -71,12 +71,14 @@ const pages: readonly Page[] = [
 
 export function App() {
   const session = useSession()
-  const [action, setAction] = useState<ActionProps | undefined>(undefined)
+  const [dialog, setDialog] = useState<{ readonly action: ActionProps } | undefined>(undefined)
+  // The browser reports a closed dialog later, when the user may have opened the next one already.
+  const close = () => setDialog((current) => (current === dialog ? undefined : current))
   return (
-    <DialogContext.Provider value={setAction}>
+    <DialogContext.Provider value={(action) => setDialog({ action })}>
       <Content session={session} />
       {/* A change of a user may end the session of this page. The dialog is outside it, so its result stays. */}
-      {action !== undefined && <ActionDialog action={action} close={() => setAction(undefined)} />}
+      {dialog !== undefined && <ActionDialog key={dialog} action={dialog.action} close={close} />}
     </DialogContext.Provider>
   )
 }

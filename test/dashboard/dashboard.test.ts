@@ -138,6 +138,20 @@ it('A queue is purged only after a confirmation, and the keyboard is enough for 
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 0 })
 })
 
+it('A dialog opens even if the previous one has not yet reported that it is closed', async () => {
+  await (await mesh.clientOf([url])).queue('reopened').declare()
+  const page = await openDashboard(url, 'queues/reopened')
+  await page.getByRole('button', { name: 'Purge' }).click()
+  await page.getByRole('dialog').waitFor()
+  await page.getByRole('button', { name: 'Pause' }).evaluate(async (button) => {
+    const dialog = button.ownerDocument.querySelector('dialog')!
+    dialog.close()
+    button.dispatchEvent(new Event('click'))
+    await new Promise((resolve) => dialog.addEventListener('close', resolve))
+  })
+  expect(await page.getByRole('dialog', { name: 'Pause' }).isVisible()).toBe(true)
+})
+
 it('A queue is paused, resumed, and its messages are moved', async () => {
   const client = await mesh.clientOf([url])
   for (const name of ['from', 'to']) await client.queue(name).declare()
