@@ -168,8 +168,14 @@ export class SimulatedFiles implements Files {
     return content.bytes.subarray(0, content.size)
   }
 
-  /** Replaces or makes a file, durably and at once. */
+  /** A copy of each file, by its path. */
+  image(): Map<string, Uint8Array> {
+    return new Map([...this.#visible.keys()].map((path) => [path, this.contents(path).slice()]))
+  }
+
+  /** Replaces or makes a file and its directory, durably and at once. */
   setContents(path: string, bytes: Uint8Array): void {
+    this.#directories.add(dirname(path))
     const content = { bytes: Uint8Array.from(bytes), size: bytes.length }
     this.#visible.set(path, content)
     this.#durable.set(path, content)

@@ -24,6 +24,14 @@ export interface Opener {
   readonly onFailure: (error: Error) => void
 }
 
+/** A copy of a data directory. */
+export interface DirectoryImage {
+  readonly files: ReadonlyMap<string, Uint8Array>
+  readonly store: ReadonlyMap<string, Uint8Array>
+  /** The number of incarnation ids that are taken. */
+  readonly incarnations: number
+}
+
 export class DataDirectory extends NodeDisk {
   readonly #node: string
   #store: SimulatedStore
@@ -106,6 +114,19 @@ export class DataDirectory extends NodeDisk {
   override wipe(): void {
     super.wipe()
     this.#store = new SimulatedStore(this.space())
+  }
+
+  /** Copies the directory of a stopped node. */
+  image(): DirectoryImage {
+    return { files: this.files.image(), store: this.#store.image(), incarnations: this.#incarnations }
+  }
+
+  /** Replaces the directory of a stopped node with a copy. */
+  load({ files, store, incarnations }: DirectoryImage): void {
+    this.wipe()
+    for (const [path, bytes] of files) this.files.setContents(path, bytes)
+    this.#store.restore(store)
+    this.#incarnations = incarnations
   }
 
   #segments(): string[] {

@@ -85,7 +85,7 @@ export class SimulatedNode {
   /** The installed program. The next start runs it. */
   release: Release
   /** The object store and the node's limit for local copies. Both take effect at the next start. */
-  bucket: { readonly open: (clock: NodeClock) => ObjectStore; readonly localBytes: number } | undefined
+  bucket: { readonly open: (clock: NodeClock, name: string) => ObjectStore; readonly localBytes: number } | undefined
   /** The error of the wall clock in milliseconds: the current one, and the largest so far. */
   #wallOffsetMs = 0
   #wallOffsetMsMax = 0
@@ -324,6 +324,7 @@ export class SimulatedNode {
     const { ids, network, swarm } = this.#world
     const { clock } = state.host
     const { program } = state.installation
+    const { bucket } = this
     const wallNow = () => Math.floor(EPOCH_MS + this.#world.scheduler.now() + this.#wallOffsetMs)
     const storage = await this.disk.open({
       program,
@@ -356,7 +357,7 @@ export class SimulatedNode {
       clock,
       wallNow,
       random: draw,
-      ...(this.bucket && { openObjectStore: () => this.bucket!.open(clock) }),
+      ...(bucket && { openObjectStore: (name: string) => bucket.open(clock, name) }),
       generateNonce: () => random.below(2 ** 20),
       generateClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),

@@ -11,65 +11,29 @@ import { Scheduler } from '../../simulation/scheduler.ts'
 import { Trace } from '../../simulation/trace.ts'
 import { Random } from '../../support/random.ts'
 import { SimulatedClient } from '../../system/client.ts'
-import { MembershipWatch } from '../../system/membership-watch.ts'
-import { Network } from '../../system/network.ts'
-import { SimulatedNode, type World } from '../../system/node.ts'
-import { Oracle } from '../../system/oracle.ts'
-import { presentProgram } from '../../system/programs.ts'
-import { drawSwarm, type Swarm } from '../../system/swarm.ts'
+import type { SimulatedNode } from '../../system/node.ts'
+import { NodeGroup, type NodeGroupSetup } from '../../system/node-group.ts'
 
 /** No wait takes this long, in simulated milliseconds. */
 const WAIT_MS_MAX = 40_000
 const STEPS_MAX = 200_000
 
-export interface ClusterSetup extends Partial<Pick<Swarm, 'nodes' | 'checkpointBytes' | 'trailingLogBytesMax'>> {
+export interface ClusterSetup extends NodeGroupSetup {
   readonly retention?: StreamOptions['retention']
-  /** The nodes stay at this machine version, until they are restarted with the release `present`. */
-  readonly heldBackAt?: number
   /** Called for each node before its first start. */
   readonly prepare?: (node: SimulatedNode) => void
 }
 
-export class Cluster {
-  readonly scheduler = new Scheduler(3)
-  readonly nodes: SimulatedNode[] = []
-  readonly network: Network
+export class Cluster extends NodeGroup {
   /** The body of each confirmed append, by its offset. */
   readonly confirmed: string[] = []
   client!: Client
-  readonly #random = new Random(1)
-  readonly #ids: string[] = []
-  readonly #world: World
-  readonly #failures: unknown[] = []
   #clients = 0
   #appends = 0
 
-  private constructor({ nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0, heldBackAt }: ClusterSetup) {
-    const { scheduler } = this
-    const trace = new Trace(() => scheduler.now(), undefined)
-    const installation = { program: presentProgram }
-    const timeouts = { nodeGraceMs: 10_000, sessionLeaseMs: 600_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
-    const sizes = { checkpointBytes, trailingLogBytesMax, cacheBytesMax: 0 }
-    this.network = new Network(scheduler, this.#random.fork(), trace)
-    this.#world = {
-      ids: this.#ids,
-      installations: {
-        present: installation,
-        heldBack: { ...installation, machineVersionMax: heldBackAt },
-        released: installation,
-      },
-      swarm: { ...drawSwarm(new Random(1)), ...timeouts, ...sizes, clockSkew: 0, upgrade: undefined },
-      scheduler,
-      network: this.network,
-      oracle: new Oracle(),
-      members: new MembershipWatch(this.network, () => {}),
-      trace,
-      onMoment: () => {},
-      onDiskFailure: () => {},
-      onOutdated: () => {},
-      onFailure: (error) => void this.#failures.push(error),
-    }
-    for (let i = 0; i < nodes; i++) this.addNode().release = heldBackAt === undefined ? 'present' : 'heldBack'
+  private constructor(setup: ClusterSetup) {
+    const scheduler = new Scheduler(3)
+    super(scheduler, new Random(1), new Trace(() => scheduler.now(), undefined), setup)
   }
 
   static async start(setup: ClusterSetup = {}): Promise<Cluster> {
@@ -82,34 +46,18 @@ export class Cluster {
     return cluster
   }
 
-  get leader(): SimulatedNode {
-    return this.nodes.find(({ core }) => core?.replica.role.established)!
-  }
-
-  get followers(): SimulatedNode[] {
-    return this.nodes.filter((node) => node !== this.leader)
-  }
-
   get segments(): readonly StreamSegment[] {
     return this.leader.core!.replica.machine.streams.segments()
-  }
-
-  /** The node is not started, and the others learn its address at their next start. */
-  addNode(): SimulatedNode {
-    const id = `n${this.#ids.length + 1}`
-    this.#ids.push(id)
-    this.nodes.push(new SimulatedNode(id, this.#world, this.#random.fork(), 'present'))
-    return this.nodes.at(-1)!
   }
 
   /** Lets simulated time pass. */
   async pass(ms: number, until = () => false): Promise<void> {
     const stepsMax = this.scheduler.steps + STEPS_MAX
-    const stop = () => this.#failures.length > 0 || this.scheduler.steps > stepsMax || until()
+    const stop = () => this.failures.length > 0 || this.scheduler.steps > stepsMax || until()
     // This event lets the promises run that the test has just made.
     this.scheduler.after(0, () => {})
     await this.scheduler.runUntil(this.scheduler.now() + ms, () => {}, stop)
-    if (this.#failures.length > 0) throw this.#failures[0]
+    if (this.failures.length > 0) throw this.failures[0]
     if (this.scheduler.steps > stepsMax) throw new Error('events follow each other without end')
   }
 
@@ -137,14 +85,7 @@ export class Cluster {
   /** Starts those of the nodes that are down. Resolves when all of them are voters, and have applied the same entries. */
   async restart(nodes: readonly SimulatedNode[] = this.nodes): Promise<void> {
     for (const node of nodes) node.start()
-    await this.until(() => {
-      const { membership, lastIndex } = this.leader?.core?.replica.driver.status() ?? {}
-      if (membership === undefined || membership.votersOutgoing.length > 0) return false
-      return nodes.every((node) => {
-        const { appliedIndex, doubt } = node.core?.replica.driver.status() ?? {}
-        return node.core?.replica.ready && node.isAmong(membership.voters) && appliedIndex === lastIndex && doubt === 0
-      })
-    })
+    await this.until(() => this.areCaughtUp(nodes))
   }
 
   operate(operation: MembershipOperation): Promise<unknown> {
@@ -161,7 +102,7 @@ export class Cluster {
   }
 
   connect(nodes: readonly SimulatedNode[] = this.nodes): Promise<Client> {
-    const process = new SimulatedClient(`c${++this.#clients}`, this.network, this.#random.fork(), 0)
+    const process = new SimulatedClient(`c${++this.#clients}`, this.network, this.random.fork(), 0)
     const options = { servers: nodes.map(({ id }) => id), reconnect: { initialMs: 20, maxMs: 100 } }
     return this.run(process.connect(options))
   }
