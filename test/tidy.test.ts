@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { Section } from '../node/machine/checkpoint/format.ts'
@@ -21,7 +21,7 @@ import {
   checkTodoNotes,
   checkTrapNumbers,
 } from './tidy/shape.ts'
-import { isProduct, readSources, readText } from './tidy/sources.ts'
+import { isProduct, markdownIn, readSources, readText } from './tidy/sources.ts'
 
 const TRAPS = 54
 const sources = readSources()
@@ -66,12 +66,6 @@ function isStarted(file: string): boolean {
   const starters = ['.ci/run', 'scripts/check-stages.js', 'vitest.config.ts']
   const text = [...Object.values(manifest.scripts), ...starters.map((starter) => readText(starter))].join('\n')
   return text.includes(file)
-}
-
-function markdownIn(folder: string): string[] {
-  return readdirSync(path.join(import.meta.dirname, '..', folder), { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.md'))
-    .map((file) => path.posix.join(folder, file.split(path.sep).join('/')))
 }
 
 describe('the imports', () => {
@@ -173,6 +167,7 @@ describe('the documents', () => {
       peers: versionIn('node/peers/envelope.ts', 'PEER_VERSION'),
       segments: versionIn('node/storage/log/segment.ts', 'VERSION'),
       backups: versionIn('node/backup/format.ts', 'BACKUP_FORMAT'),
+      objects: versionIn('node/bucket/object-format.ts', 'OBJECT_FORMAT'),
     }
     // The last row of each format is its newest version.
     const newest = Object.fromEntries(tableRows(protocol, 'Format')!.map(([format, version]) => [format, version]))

@@ -55,7 +55,7 @@ describe('parseNodeOptions', () => {
       segmentBytes: 33_554_432,
       diskReserveBytes: 268_435_456,
       loopbackOnly: true,
-      machineVersionMax: 6,
+      machineVersionMax: 7,
     })
   })
 

@@ -52,6 +52,12 @@ export function readText(file: string): string {
   return readFileSync(path.join(repository, file), 'utf8')
 }
 
+export function markdownIn(folder: string): string[] {
+  return readdirSync(path.join(import.meta.dirname, '../..', folder), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.md'))
+    .map((file) => path.posix.join(folder, file.split(path.sep).join('/')))
+}
+
 export function isProduct(file: string): boolean {
   return productFolders.some((folder) => isIn(file, folder))
 }
