@@ -393,14 +393,25 @@ export class Admin {
    * Streams a backup of the running cluster: all queues with their messages and settings, as of the start of the call.
    * The parts make up one file for `meshmq restore`: `for await (const part of client.admin.backup()) await
    * file.write(part)`. Read them without long pauses, since a node keeps an unfinished backup for a minute.
+   *
+   * It fails if an object in the bucket is missing or damaged and no member has a copy, unless that loss was accepted, or
+   * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
-  async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
+  async *backup(
+    options?: BackupOptions & { readonly acceptLoss?: boolean | undefined },
+  ): AsyncGenerator<Uint8Array, void> {
     const signal = signalOf(options)
     const refer = flag('refer', options?.refer, false)
+    const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
     let place: BackupCursor | undefined
     do {
-      const query = { consistent: place === undefined, ...(place && { place }), ...(refer && { refer }) }
+      const query = {
+        consistent: place === undefined,
+        ...(place && { place }),
+        ...(refer && { refer }),
+        ...(acceptLoss && { acceptLoss }),
+      }
       const part = await this.#backupPart(query, signal)
       if (part.bytes.length > 0) yield part.bytes
       place = part.next

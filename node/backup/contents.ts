@@ -8,10 +8,19 @@ import { decodeMembership, type LogIndex, type Membership } from '../../raft/ind
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { bucketUrlOf } from '../../wire/model/management/bucket.ts'
 import { messageCount } from '../../wire/model/stream.ts'
-import { CheckpointFormatError, CheckpointReader, IndexSet, Machine, PAGE_BYTES } from '../machine/index.ts'
-import { LostMessages } from '../streams/lost-messages.ts'
+import {
+  CheckpointFormatError,
+  CheckpointReader,
+  IndexSet,
+  isOffloaded,
+  Machine,
+  type OffloadedSegment,
+  PAGE_BYTES,
+  type StreamSegment,
+} from '../machine/index.ts'
 import { checkPages } from '../streams/page.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
+import { type MissingMessages, MissingOffsets, SegmentScan } from './missing-messages.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
 /**
@@ -45,41 +54,87 @@ export interface BackupState {
   readonly missingPages: number
   /** Number of messages that the backup's segments mark as lost. */
   readonly lostMessages: number
+  readonly missingMessages: readonly MissingMessages[]
+  /** The number of streams, and of their messages without the missing ones. Empty if there are no streams. */
+  readonly counts: { readonly streams?: number; readonly streamMessages?: number }
   readonly refersTo: BucketReference | undefined
 }
 
-/** The objects that a backup needs, because it was made with `refer`. */
+/** The objects that a backup needs, because it has left their segments in the bucket. */
 export interface BucketReference {
   /** The bucket and the prefix, as `s3://name/prefix`. */
   readonly url: string
-  /** The number of objects. */
+  /** The number of objects, without those that are known to be missing or damaged. */
   readonly objects: number
   /** The cluster that was backed up deletes none of them before this time. */
   readonly validUntil: Date
+  /**
+   * Whether the store listed each of them with its size when the backup was made. Their contents were not read. False
+   * for the backup of a stopped node, and for one of release 0.4.0.
+   */
+  readonly isChecked: boolean
 }
 
-function referenceOf({ bucket: { current }, wallMs }: Machine): BucketReference | undefined {
-  if (current === undefined) return undefined
-  const { objects, borrowed } = current.totals
+/** Whether the replicated state says that the object is missing or damaged. */
+export function isKnownFaulty({ object }: OffloadedSegment): boolean {
+  return object.isLost
+}
+
+/** `referred` has the segments whose objects the backup relies on. */
+function referenceOf(
+  { bucket: { current }, wallMs }: Machine,
+  referred: readonly StreamSegment[],
+  info: BackupInfo,
+): BucketReference {
   // Only the backup of a stopped node can have borrowed objects. Their owner promises nothing to this backup.
+  const borrows = referred.some(({ object }) => current!.isBorrowed(object!))
   return {
-    url: bucketUrlOf(current),
-    objects,
-    validUntil: new Date(wallMs + (borrowed > 0 ? 0 : current.deleteAfterMs)),
+    url: bucketUrlOf(current!),
+    objects: referred.length,
+    validUntil: new Date(wallMs + (borrows ? 0 : current!.deleteAfterMs)),
+    isChecked: info.objectsChecked === true,
   }
 }
 
-/** Counts the streams and their messages, for the report of a verification or a restore. Empty if there are none. */
-export function streamCountsOf(machine: Machine): { streams?: number; streamMessages?: number } {
-  if (machine.streams.count === 0) return {}
-  const streamMessages = machine.streams
-    .allInfo()
-    .reduce((sum, each) => sum + messageCount(each.partitions) + each.delayed, 0)
-  return { streams: machine.streams.count, streamMessages }
+function streamCountsOf({ streams }: Machine, missing: number): BackupState['counts'] {
+  if (streams.count === 0) return {}
+  const all = streams.allInfo().reduce((sum, each) => sum + messageCount(each.partitions) + each.delayed, 0)
+  return { streams: streams.count, streamMessages: Math.max(0, all - missing) }
+}
+
+/** Compares the segments of the state with the pages in the backup. Makes those segments local that need no object. */
+function resolveSegments(
+  machine: Machine,
+  info: BackupInfo,
+  scans: ReadonlyMap<string, SegmentScan>,
+  faulty: ReadonlySet<string>,
+  missing: MissingOffsets,
+): Pick<BackupState, 'missingPages' | 'lostMessages' | 'refersTo'> {
+  const [referred, kept, noPages] = [[] as StreamSegment[], new Set<string>(), new SegmentScan()]
+  let [missingPages, lostMessages] = [0, 0]
+  for (const segment of machine.streams.segments()) {
+    const scan = scans.get(segment.name) ?? noPages
+    const isWhole = scan.pages >= segment.pages
+    // A referring backup keeps the key of a faulty object too, so that the object is read again if it is put back.
+    // A self-contained one must not: its readers would wait for a store that they may never reach.
+    if (info.refers && isOffloaded(segment) && !isWhole) {
+      kept.add(segment.name)
+      if (!faulty.has(segment.name) && !isKnownFaulty(segment)) {
+        referred.push(segment)
+        continue
+      }
+    }
+    missingPages += segment.pages - scan.pages
+    lostMessages += scan.lostMessages
+    missing.addGaps(segment, scan.gapsOf(segment), isWhole ? undefined : segment.object)
+  }
+  const refersTo = kept.size > 0 ? referenceOf(machine, referred, info) : undefined
+  machine.forgetObjects(kept)
+  return { missingPages, lostMessages, refersTo }
 }
 
 /**
- * Reads and verifies a whole backup, rebuilds its state, and counts the messages' entries and pages that it lacks.
+ * Reads and verifies a whole backup, rebuilds its state, and finds the messages that it lacks.
  * Rejects with BackupFileError, or with an error of the input stream.
  */
 export async function readContents(stream: BackupStream, group: number): Promise<BackupContents> {
@@ -87,9 +142,8 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const reader = new CheckpointReader()
   const hash = createHash('sha256')
   const entries = new IndexSet()
-  /** The number of intact pages of each segment. */
-  const pages = new Map<string, number>()
-  const lost = new Map<string, LostMessages>()
+  const scans = new Map<string, SegmentScan>()
+  const faulty = new Set<string>()
   let described: Pick<BackupContents, 'info' | 'membership'> | undefined
   let isKnown = false
   for await (const { type, body, checksum } of readBackup(stream)) {
@@ -101,20 +155,20 @@ export async function readContents(stream: BackupStream, group: number): Promise
     }
     if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
     if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)
+    if (type === RecordType.faultyObject) faulty.add(body.toString())
     if (type === RecordType.pages) {
       const { name: file, page, bytes } = decodePagesBody(body)
       const isIntact = checkPages(file, page, Math.floor(bytes.length / PAGE_BYTES), bytes)
-      pages.set(file, (pages.get(file) ?? 0) + isIntact.filter(Boolean).length)
-      if (!lost.has(file)) lost.set(file, new LostMessages())
-      lost.get(file)!.add(page, bytes, isIntact)
+      if (!scans.has(file)) scans.set(file, new SegmentScan())
+      scans.get(file)!.add(page, bytes, isIntact)
     }
   }
   if (described === undefined) throw new BackupFileError(name, 'the file is damaged: its metadata record is missing')
   if (!isKnown) return { ...described, hash, state: undefined }
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))
-  const refersTo = described.info.refers && referenceOf(machine)
-  if (refersTo === undefined) machine.forgetObjects()
+  const missing = new MissingOffsets(machine)
+  const segments = resolveSegments(machine, described.info, scans, faulty, missing)
   machine.leaveCluster(firstIndexAfter(described.info.index), described.membership.clusterId)
   // Verifies that the checkpoint from which the members of the new cluster will start can be read.
   const checkpoint = machine.checkpoint()
@@ -125,12 +179,13 @@ export async function readContents(stream: BackupStream, group: number): Promise
   })
   let missingEntries = 0
   for (const index of checkpoint.references()) if (!entries.has(index)) missingEntries++
-  const missingPages = machine.streams
-    .segments()
-    .filter(({ object }) => object === undefined)
-    .reduce((sum, each) => sum + each.pages - (pages.get(each.name) ?? 0), 0)
-  const lostMessages = [...lost.values()].reduce((sum, { count }) => sum + count, 0)
-  return { ...described, hash, state: { machine, missingEntries, missingPages, lostMessages, refersTo } }
+  if (missingEntries > 0) missing.addEntries((index) => !entries.has(index))
+  const counts = streamCountsOf(machine, missing.count)
+  return {
+    ...described,
+    hash,
+    state: { machine, missingEntries, ...segments, missingMessages: missing.ranges, counts },
+  }
 }
 
 function firstIndexAfter(index: LogIndex): LogIndex {

@@ -11,10 +11,11 @@ import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
 /**
- * The newest version of the backup format, which refers to the bucket for the pages of offloaded segments. Format 2 has
- * the pages of all segments, and format 1 has no segments. The lowest possible format is written, for older releases.
+ * The newest version of the backup format, which has the pages of some offloaded segments and refers to the bucket for
+ * the others. Format 3 refers to it for all of them, format 2 has the pages of all segments, and format 1 has no
+ * segments. The lowest possible format is written, for older releases.
  */
-export const BACKUP_FORMAT = 3
+export const BACKUP_FORMAT = 4
 export const HEAD_BYTES = 12
 export const RECORD_HEAD_BYTES = 12
 const MAGIC = Buffer.from('meshmqBK')
@@ -32,6 +33,8 @@ export const RecordType = {
   end: 4,
   /** Intact pages of a segment: u32 number of the first one, u8 length of the file's name, name, pages. Since format 2. */
   pages: 5,
+  /** The name of a segment whose object is missing or damaged. Its remaining pages follow. Since format 4. */
+  faultyObject: 6,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
@@ -47,8 +50,12 @@ export interface BackupInfo {
   readonly madeAtMs: number
   /** The release that made the backup. */
   readonly release: string
-  /** Set in format 3: the pages of offloaded segments are left out. */
+  /** Set from format 3 on: the pages of offloaded segments are left out, in format 4 with exceptions. */
   readonly refers?: true
+  /** Set if the store has listed each object that the backup refers to, unless a record `faultyObject` names it. */
+  readonly objectsChecked?: true
+  /** Set if the backup is from a stopped node, and ends where the log of that node is damaged. */
+  readonly logCut?: true
 }
 
 export interface BackupRecord {
@@ -56,19 +63,16 @@ export interface BackupRecord {
   readonly body: Uint8Array
 }
 
-export function encodeInfo(
-  mark: SnapshotMark,
-  rest: Pick<BackupInfo, 'chunks' | 'madeAtMs' | 'release' | 'refers'>,
-): Uint8Array {
+export function encodeInfo(mark: SnapshotMark, rest: Omit<BackupInfo, 'index' | 'term' | 'membership'>): Uint8Array {
   const membership = Buffer.from(mark.membership.data).toString('base64')
   const info: BackupInfo = { index: mark.index, term: mark.term, membership, ...rest }
   return Buffer.from(JSON.stringify(info))
 }
 
-export function encodeHead(hasSegments: boolean, refers = false): Uint8Array {
+export function encodeHead(hasSegments: boolean, refers = false, includesOffloaded = false): Uint8Array {
   const head = Buffer.alloc(HEAD_BYTES)
   MAGIC.copy(head)
-  head.writeUInt32LE(refers ? BACKUP_FORMAT : hasSegments ? 2 : 1, MAGIC.length)
+  head.writeUInt32LE(refers ? (includesOffloaded ? 4 : 3) : hasSegments ? 2 : 1, MAGIC.length)
   return head
 }
 

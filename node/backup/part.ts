@@ -38,6 +38,11 @@ export class Part {
     if (bytes !== undefined) this.add(RecordType.pages, encodePagesBody({ name, page, bytes }))
   }
 
+  /** Marks the object of this segment as missing or damaged. */
+  addFaultyObject(name: string): void {
+    this.add(RecordType.faultyObject, [Buffer.from(name)])
+  }
+
   add(type: RecordType, body: readonly Uint8Array[]): void {
     const parts = [encodeRecordHead(this.record++, type, body), ...body]
     this.#parts.push(...parts)

@@ -19,8 +19,9 @@ import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
-import { type BackupState, type BucketReference, readContents, streamCountsOf } from './contents.ts'
+import { type BackupState, type BucketReference, readContents } from './contents.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
+import type { MissingMessages } from './missing-messages.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
 
@@ -55,7 +56,7 @@ export interface RestoreReport {
   readonly messages: number
   /** The number of restored streams. Absent if there are none. */
   readonly streams?: number
-  /** The number of messages in these streams, including delayed ones. Absent if there are no streams. */
+  /** The number of messages in these streams, including delayed ones, without missing ones. Absent if there are no streams. */
   readonly streamMessages?: number
   /**
    * The number of log entries that messages refer to, but that are missing from the backup. Absent if there are none.
@@ -68,6 +69,10 @@ export interface RestoreReport {
    * damaged in the log before they reached a stream segment. Absent if there are none.
    */
   readonly lostMessages?: number
+  /** The offsets of streams whose messages the backup lacks. Absent if there are none. */
+  readonly missingMessages?: readonly MissingMessages[]
+  /** True if the backup ends where the log of a stopped node was damaged, so that it lacks all later changes. */
+  readonly isLogCut?: true
   /** The objects that the new cluster must copy. Absent if the backup is self-contained. */
   readonly refersTo?: BucketReference
 }
@@ -95,19 +100,18 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
   const dataDir = resolve(options.dataDir)
-  const { clusterId, info, machine, missingEntries, missingPages, lostMessages, refersTo } = await fillDirectory(
-    { ...options, dataDir },
-    async (scratch) => {
-      const backup = await openBackup(file, scratch)
-      try {
-        const beginning = await readBeginning(backup.read(), options)
-        await fill(backup, beginning, { ...options, dataDir })
-        return beginning
-      } finally {
-        await backup.close()
-      }
-    },
-  )
+  const restored = await fillDirectory({ ...options, dataDir }, async (scratch) => {
+    const backup = await openBackup(file, scratch)
+    try {
+      const beginning = await readBeginning(backup.read(), options)
+      await fill(backup, beginning, { ...options, dataDir })
+      return beginning
+    } finally {
+      await backup.close()
+    }
+  })
+  const { clusterId, counts, info, machine, missingEntries, missingPages, lostMessages, missingMessages, refersTo } =
+    restored
   const stats = machine.queues.names().map((name) => machine.queues.stats(name)!)
   const messages = stats.reduce((sum, { ready, delayed, blocked = 0 }) => sum + ready + delayed + blocked, 0)
   const madeAt = new Date(info.madeAtMs)
@@ -117,10 +121,12 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     madeAt,
     queues: stats.length,
     messages,
-    ...streamCountsOf(machine),
+    ...counts,
     ...(missingEntries > 0 && { missingEntries }),
     ...(missingPages > 0 && { missingPages }),
     ...(lostMessages > 0 && { lostMessages }),
+    ...(missingMessages.length > 0 && { missingMessages }),
+    ...(info.logCut && { isLogCut: true }),
     ...(refersTo && { refersTo }),
   }
 }
@@ -249,4 +255,10 @@ async function keepBodies(
   }
   await write()
   await writing
+  // The node reads an offloaded segment from its file only if that has its full size. The added page counts as damaged.
+  const written = new Set(await files.names())
+  for (const { name, pages, object } of references.segments) {
+    if (object !== undefined && written.has(name) && (await files.size(name)) < pages * PAGE_BYTES)
+      await files.write(name, (pages - 1) * PAGE_BYTES, new Uint8Array(PAGE_BYTES))
+  }
 }

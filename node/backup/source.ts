@@ -8,16 +8,17 @@
 
 import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { BackupCursor, BackupPart, Definitions } from '../../wire/frames/session.ts'
+import type { BackupCursor, BackupPart, Definitions, Query } from '../../wire/frames/session.ts'
 import type { Access, User } from '../auth/access.ts'
+import { within } from '../base/clock.ts'
 import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import type { LostEntries } from '../checkpointing/lost-entries.ts'
 import type { CheckpointStore, EntryStore, References } from '../checkpointing/ports.ts'
-import { isOffloaded, type Machine } from '../machine/index.ts'
+import { isOffloaded, type Machine, type OffloadedSegment, type StreamSegment } from '../machine/index.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { rangesOf } from '../streams/page.ts'
-import type { PageStore } from '../streams/page-store.ts'
+import type { PageStore, ReadPages } from '../streams/page-store.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, encodeRecordHead, RecordType } from './format.ts'
 import { Part, RECORD_PAGES_MAX } from './part.ts'
 
@@ -37,6 +38,11 @@ export interface BackupSourceOptions {
   readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
   readonly findLost: (missing: readonly LogIndex[], references: References, signal: AbortSignal) => Promise<LostEntries>
   readonly pages: Pick<PageStore, 'read'>
+  /** See node/bucket/references.ts. */
+  readonly objects: {
+    findFaulty(segments: readonly OffloadedSegment[]): Promise<ReadonlySet<string>>
+    lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean>
+  }
   readonly checkpointer: {
     readonly durable: DurableCheckpoint
     /** Resolves when a durable checkpoint covers this entry. */
@@ -54,10 +60,22 @@ interface Pin {
   lastUseMs: number
 }
 
+/** The check of the objects that one backup refers to. Backups do not share it, since an object may vanish at any time. */
+interface Listing {
+  readonly pin: Pin
+  /** The names of the segments whose objects are missing or damaged. */
+  readonly faulty: Promise<ReadonlySet<string>>
+  lastUseMs: number
+}
+
+type Wishes = Pick<Query, 'refer' | 'acceptLoss'>
+
 export class BackupSource {
   readonly #options: BackupSourceOptions
   /** The checkpoints that are kept for running backups, by log index. Backups that begin together share one. */
   readonly #pins = new Map<LogIndex, Pin>()
+  readonly #listings = new Map<number, Listing>()
+  #lastListing = 0
   readonly #stop = new AbortController()
   #cancelTimer: (() => void) | undefined
 
@@ -89,34 +107,37 @@ export class BackupSource {
   async part(
     user: User,
     place: BackupCursor = { index: this.#options.appliedIndex() },
-    refers = false,
+    wishes: Wishes = {},
   ): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
-    if (place.record === undefined) return this.#begin(place.index, refers)
+    const { record, chunk, segment, page = 0, entry = 0 } = place
+    if (record === undefined && place.listing === undefined) return this.#begin(place.index, wishes)
     const pin = this.#pins.get(place.index)
-    if (pin === undefined) {
+    const listing = place.listing === undefined ? undefined : this.#listings.get(place.listing)
+    if (pin === undefined || (place.listing !== undefined && listing?.pin !== pin)) {
       throw new MeshError('Precondition', 'this node does not have the backup that was begun: begin it once more')
     }
     pin.lastUseMs = this.#options.clock.now()
-    const { chunk, segment, page = 0, entry } = place
-    if (chunk !== undefined) return this.#chunks(pin, { ...place, record: place.record, chunk })
-    if (segment !== undefined) return this.#pages(pin, { ...place, record: place.record, segment, page }, refers)
-    return this.#entries(pin, { ...place, record: place.record, entry: entry ?? 0 })
+    if (listing !== undefined) listing.lastUseMs = pin.lastUseMs
+    if (record === undefined) return this.#head(pin, place.listing)
+    if (chunk !== undefined) return this.#chunks(pin, { ...place, record, chunk })
+    if (segment === undefined) return this.#entries(pin, { ...place, record, entry })
+    return this.#pages(pin, { ...place, record, segment, page }, await listing?.faulty, wishes)
   }
 
   /**
    * Returns the first part of a backup, after making a checkpoint that covers `index`. If that takes longer than
    * `ANSWER_MS`, the part is empty and the client asks again.
    */
-  async #begin(index: LogIndex, mayRefer: boolean): Promise<BackupPart> {
-    const { checkpointer, clock, release, wallNow } = this.#options
+  async #begin(index: LogIndex, { refer }: Wishes): Promise<BackupPart> {
+    const { checkpointer, clock, objects, wallNow } = this.#options
     const isMade = await Promise.race([
       checkpointer.reach(index).then(() => true),
       new Promise<false>((resolve) => void clock.setTimer(ANSWER_MS, () => resolve(false))),
     ])
     const pin = isMade ? this.#pin(wallNow()) : undefined
     if (pin === undefined) return { bytes: new Uint8Array(0), next: { index } }
-    const refers = mayRefer && this.#hasObjects(pin)
+    const referred = refer ? this.#referableSegments(pin) : []
     const missing = await this.#options.entries.missing(pin.references, pin.info.mark.index)
     // A log entry with stream messages that no member has does not block the backup: it is left out, like a lost page.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
@@ -124,21 +145,42 @@ export class BackupSource {
       const what = `this node lacks ${missing.length} log entries with messages, and fetches them from other nodes`
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
+    if (referred.length === 0) return this.#head(pin, undefined)
+    // The time keeps the number apart from those of other nodes, to which the client may move during its backup.
+    this.#lastListing = Math.max(this.#lastListing + 1, Math.floor(wallNow()))
+    this.#listings.set(this.#lastListing, { pin, faulty: objects.findFaulty(referred), lastUseMs: clock.now() })
+    return this.#head(pin, this.#lastListing)
+  }
+
+  /** Returns the head and the metadata. They depend on the listing, so the part is empty while that is running. */
+  async #head(pin: Pin, listing: number | undefined): Promise<BackupPart> {
+    const { clock, release } = this.#options
     const { mark, chunks } = pin.info
-    const body = encodeInfo(mark, { chunks, madeAtMs: pin.madeAtMs, release, ...(refers && { refers }) })
+    const refers = listing !== undefined
+    const place = { index: mark.index, ...(refers && { listing }) }
+    const faulty = refers ? await within(clock, ANSWER_MS, this.#listings.get(listing)!.faulty) : new Set()
+    if (faulty === undefined) return { bytes: new Uint8Array(0), next: place }
+    const body = encodeInfo(mark, {
+      chunks,
+      madeAtMs: pin.madeAtMs,
+      release,
+      ...(refers && { refers, objectsChecked: true }),
+    })
     const bytes = Buffer.concat([
-      encodeHead(Boolean(pin.references.segments?.length), refers),
+      encodeHead(Boolean(pin.references.segments?.length), refers, faulty.size > 0),
       encodeRecordHead(0, RecordType.facts, [body]),
       body,
     ])
-    return { bytes, next: { index: mark.index, record: 1, chunk: 0 } }
+    return { bytes, next: { ...place, record: 1, chunk: 0 } }
   }
 
-  /** Whether the checkpoint names objects. Throws if another cluster may delete one before the backup expires. */
-  #hasObjects({ references: { segments = [] } }: Pin): boolean {
+  /** The checkpoint's offloaded segments. Throws if another cluster may delete an object before the backup expires. */
+  #referableSegments({ references: { segments = [] } }: Pin): OffloadedSegment[] {
     const offloaded = segments.filter(isOffloaded)
-    const borrowed = offloaded.filter(({ object }) => this.#options.machine.bucket.current!.isBorrowed(object)).length
-    if (borrowed === 0) return offloaded.length > 0
+    const { current } = this.#options.machine.bucket
+    // The backup does not rely on an object whose loss was accepted.
+    const borrowed = offloaded.filter(({ object }) => !object.isLost && current!.isBorrowed(object)).length
+    if (borrowed === 0) return offloaded
     const what = `${borrowed} objects are still to be copied from the folder of the cluster that was backed up`
     throw new MeshError('Precondition', `${what}: try again later, or make a backup without --refer`)
   }
@@ -165,6 +207,8 @@ export class BackupSource {
     this.#cancelTimer ??= this.#options.clock.setTimer(PIN_MS / 4, () => {
       this.#cancelTimer = undefined
       const nowMs = this.#options.clock.now()
+      for (const [number, { lastUseMs }] of this.#listings)
+        if (nowMs - lastUseMs >= PIN_MS) this.#listings.delete(number)
       for (const [index, { lastUseMs, release }] of this.#pins) {
         if (nowMs - lastUseMs < PIN_MS) continue
         this.#pins.delete(index)
@@ -185,16 +229,22 @@ export class BackupSource {
       if (body === undefined) throw new MeshError('Precondition', 'the checkpoint is gone: begin the backup once more')
       part.add(RecordType.chunk, [body])
     }
-    const { index } = place
     const after = references.segments?.length ? { segment: 0 } : { entry: 0 }
-    return { bytes: part.bytes, next: { index, record: part.record, ...(chunk < info.chunks ? { chunk } : after) } }
+    return {
+      bytes: part.bytes,
+      next: { ...backupOf(place), record: part.record, ...(chunk < info.chunks ? { chunk } : after) },
+    }
   }
 
-  /** Returns the next part with segment pages. Pages that no member has are left out. */
+  /**
+   * Returns the next part with segment pages. Pages that no member has are left out. `faulty` is undefined unless the
+   * backup refers to the bucket.
+   */
   async #pages(
     { references: { segments = [] } }: Pin,
     place: BackupCursor & { record: number; segment: number; page: number },
-    refers: boolean,
+    faulty: ReadonlySet<string> | undefined,
+    wishes: Wishes,
   ): Promise<BackupPart> {
     const part = new Part(place.record)
     let { segment: number, page } = place
@@ -202,22 +252,38 @@ export class BackupSource {
     while (number < segments.length && part.hasCapacity && this.#options.clock.now() < endMs) {
       const segment = segments[number]!
       const count = Math.min(RECORD_PAGES_MAX, segment.pages - page)
-      if (count <= 0 || (refers && segment.object !== undefined)) {
+      if (count <= 0 || (segment.object !== undefined && faulty?.has(segment.name) === false)) {
         ;[number, page] = [number + 1, 0]
         continue
       }
-      const { bytes, isIntact, isFinal, problem } = await this.#options.pages.read(segment, page, count)
-      if (problem !== undefined)
-        throw new MeshError('Overloaded', `the segment ${segment.name} cannot be read from the bucket: ${problem}`)
-      if (!isFinal) {
-        const what = `this node lacks pages of the segment ${segment.name}, and fetches them from other nodes`
-        throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
-      }
+      if (page === 0 && faulty?.has(segment.name)) part.addFaultyObject(segment.name)
+      const { bytes, isIntact } = await this.#read(segment, page, count, wishes)
       for (const range of rangesOf(segment.name, page, bytes, isIntact)) part.addPages(range)
       page += count
     }
     const after = number < segments.length ? { segment: number, page } : { entry: 0 }
-    return { bytes: part.bytes, next: { index: place.index, record: part.record, ...after } }
+    return { bytes: part.bytes, next: { ...backupOf(place), record: part.record, ...after } }
+  }
+
+  /** Reads pages from this node, the bucket or a member. Rejects unless the backup may lack those that are not intact. */
+  async #read(segment: StreamSegment, page: number, count: number, { acceptLoss }: Wishes): Promise<ReadPages> {
+    const { machine, objects, pages } = this.#options
+    const read = await pages.read(segment, page, count)
+    if (read.isFinal) return read
+    if (read.problem === undefined) {
+      const what = `this node lacks pages of the segment ${segment.name}, and fetches them from other nodes`
+      throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
+    }
+    const row = machine.bucket.segment(segment.name) ?? segment
+    if (!isOffloaded(row) || !(await objects.lacksPages(row, page, read.isIntact)))
+      throw new MeshError('Overloaded', `the segment ${segment.name} cannot be read from the bucket: ${read.problem}`)
+    if (acceptLoss || row.object.isLost) return read
+    const place = machine.bucket.placeOf(segment.name)
+    const stream = place === undefined ? 'a deleted stream' : `stream '${place.stream}', partition ${place.partition},`
+    const what = `the backup would lack messages of ${stream} at offsets ${row.first} to ${row.next - 1}`
+    const why = `no member that answers has a copy of the object ${row.object.key} (${read.problem})`
+    const advice = "'meshmq bucket check' names all such objects: put them back, or back up the rest with --accept-loss"
+    throw new MeshError('Precondition', `${what}, since ${why}. ${advice}`)
   }
 
   async #entries(
@@ -243,4 +309,9 @@ export class BackupSource {
     }
     return { bytes: part.bytes, next: { index, record: part.record, entry: from } }
   }
+}
+
+/** The fields of a cursor that identify its backup. */
+function backupOf({ index, listing }: BackupCursor): BackupCursor {
+  return { index, ...(listing !== undefined && { listing }) }
 }

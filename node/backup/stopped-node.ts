@@ -13,12 +13,13 @@ import {
   isOffloaded,
   isSegmentName,
   Machine,
-  PAGE_BYTES,
+  type OffloadedSegment,
   type Rewrite,
   type Seal,
   type StreamSegment,
 } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
+import { isKnownFaulty } from './contents.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
 import { Part } from './part.ts'
 import { ReplayedPages } from './replayed-pages.ts'
@@ -32,8 +33,10 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly release: string
   /** Leaves out the pages of offloaded segments. */
   readonly refer?: boolean
-  /** Allows a self-contained backup that lacks the evicted segments. */
+  /** Without `refer`: refers to the bucket for the offloaded segments that the directory lacks, and for no others. */
   readonly acceptLoss?: boolean
+  /** Whether the storage has discarded the end of its log, because of damage. */
+  readonly isLogCut?: boolean
 }
 
 /** Yields the bytes of the backup. Entries and pages that the storage has lost are left out. */
@@ -44,9 +47,14 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     const why = "the node has never joined a cluster, or has lost its data (see 'meshmq repair')"
     throw new MeshError('Precondition', `${dataDir} has nothing to back up: ${why}`)
   }
-  const segments = machine.streams.segments()
-  const refers = options.refer === true && segments.some(isOffloaded)
-  if (!refers && !options.acceptLoss) await refuseEvicted(options, segments)
+  const log = storage.wal.group(group)
+  const entries = {
+    entry: () => undefined,
+    appliedIndex: () => machine.appliedIndex,
+    readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
+  }
+  const pages = new ReplayedPages({ clock: options.clock, entries, files: storage.streams }, writes)
+  const { included, refers } = await chooseSegments(options, machine.streams.segments(), pages)
   const checkpoint = machine.checkpoint()
   const chunks = [...checkpoint.chunks()]
   let part = new Part(0)
@@ -59,19 +67,11 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     part.add(type, body)
     return flush()
   }
-  yield encodeHead(machine.streams.totals.segments > 0, refers)
-  yield* add(RecordType.facts, [
-    encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release, ...(refers && { refers }) }),
-  ])
+  const marks = { ...(refers && { refers }), ...(options.isLogCut && { logCut: true as const }) }
+  yield encodeHead(machine.streams.totals.segments > 0, refers, included.some(isOffloaded))
+  yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release, ...marks })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
-  const log = storage.wal.group(group)
-  const entries = {
-    entry: () => undefined,
-    appliedIndex: () => machine.appliedIndex,
-    readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
-  }
-  const pages = new ReplayedPages({ clock: options.clock, entries, files: storage.streams }, writes)
-  for await (const range of pages.of(segments.filter((each) => !(refers && isOffloaded(each))))) {
+  for await (const range of pages.of(included)) {
     part.addPages(range)
     yield* flush()
   }
@@ -87,20 +87,27 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield part.bytes
 }
 
-async function refuseEvicted(
-  { dataDir, storage }: StoppedNodeOptions,
+/** Decides whose pages the backup has, and whether it refers to the bucket for others. */
+async function chooseSegments(
+  { acceptLoss, dataDir, refer, storage }: StoppedNodeOptions,
   segments: readonly StreamSegment[],
-): Promise<void> {
-  const names = new Set(await storage.streams.names())
-  let evicted = 0
-  // An install does not complete the file of a segment that has grown and was offloaded meanwhile.
-  for (const { name, pages } of segments.filter(isOffloaded))
-    if (!names.has(name) || (await storage.streams.size(name)) < pages * PAGE_BYTES) evicted++
-  if (evicted > 0)
-    throw new MeshError(
-      'Precondition',
-      `${evicted} segments are in the bucket and not in ${dataDir}: back up with --refer`,
-    )
+  pages: ReplayedPages,
+): Promise<{ included: StreamSegment[]; refers: boolean }> {
+  const files = new Set(await storage.streams.names())
+  const offloaded = segments.filter(isOffloaded)
+  const including = (isWanted: (segment: OffloadedSegment) => boolean) =>
+    segments.filter((each) => !isOffloaded(each) || (files.has(each.name) && isWanted(each)))
+  if (refer) return { included: including(isKnownFaulty), refers: offloaded.length > 0 }
+  // A local copy may be damaged, or short: an install does not complete a file whose segment was offloaded meanwhile.
+  const incomplete = new Set<string>()
+  for await (const { name, bytes } of pages.of(offloaded.filter(({ name }) => files.has(name))))
+    if (bytes === undefined) incomplete.add(name)
+  const elsewhere = offloaded.filter(({ name, object }) => !object.isLost && (!files.has(name) || incomplete.has(name)))
+  if (elsewhere.length > 0 && !acceptLoss) {
+    const what = `${elsewhere.length} segments are in the bucket, and missing or incomplete in ${dataDir}`
+    throw new MeshError('Precondition', `${what}: back up with --refer`)
+  }
+  return { included: including(() => true), refers: elsewhere.length > 0 }
 }
 
 /** Returns the names of the segment files that neither the node's checkpoint nor its log needs. */

@@ -22,6 +22,7 @@ import { Deleter, type DeleterOptions } from './deleter.ts'
 import { Evictor, type EvictorOptions } from './evictor.ts'
 import { BucketMembers, type BucketMembersOptions } from './members.ts'
 import { ObjectReader } from './reader.ts'
+import { ObjectReferences } from './references.ts'
 import { asBucketError, BucketError, type ObjectStore } from './store.ts'
 import { Tasks } from './tasks.ts'
 import { OBJECTS_MAX, Uploader } from './uploader.ts'
@@ -139,6 +140,11 @@ export class NodeBucket {
     const context = { ...this.#options, store: () => this.#storeOf(name) }
     const isSuspect = segment.object.isLost || context.verifier.isDamaged(segment)
     return verifyObject(context, segment, isSuspect ? 'full' : 'ends').then(() => undefined, asBucketError)
+  }
+
+  /** Answers the questions of backups. */
+  references(): ObjectReferences {
+    return new ObjectReferences({ ...this.#options, reader: this.reader })
   }
 
   metrics(): BucketMetrics | undefined {

@@ -317,6 +317,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       entries: storage.wal.group(GROUP),
       findLost: (...query) => this.checkpointing.findLost(...query),
       pages: this.segments.pages,
+      objects: this.bucket.references(),
       checkpointer: this.checkpointing.checkpointer,
       appliedIndex: () => this.replica.driver.status().appliedIndex,
       machine: this.replica.machine,

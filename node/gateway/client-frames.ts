@@ -105,6 +105,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(what === 'readStream' && { cursor: readCursor(cursor) }),
     ...(place !== undefined && { place: readPlace(place) }),
     ...(fields.refer === true && { refer: true }),
+    ...(fields.acceptLoss === true && { acceptLoss: true }),
     ...(what === 'bucketTask' && { task: readTask(fields.task) }),
   }
 }
@@ -152,10 +153,11 @@ function readTask(value: unknown): BucketTask {
 }
 
 function readPlace(value: unknown): BackupCursor {
-  const { index, record, chunk, segment, page, entry } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { index, listing, record, chunk, segment, page, entry } = (value ?? {}) as Readonly<Record<string, unknown>>
   if (!isCount(index)) throw new MeshError('Protocol', "the query's place has no valid index")
   return {
     index,
+    ...(isCount(listing) && { listing }),
     ...(isCount(record) && { record }),
     ...(isCount(chunk) && { chunk }),
     ...(isCount(segment) && { segment }),

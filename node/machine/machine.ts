@@ -315,9 +315,9 @@ export class Machine {
     state.appliedIndex = index
   }
 
-  /** Makes all segments local. Only for a state from a backup that has the pages of its offloaded segments. */
-  forgetObjects(): void {
-    forgetObjects(this.#state)
+  /** Makes all segments local but those named in `kept`. Only for a state from a backup that has their pages. */
+  forgetObjects(kept?: ReadonlySet<string>): void {
+    forgetObjects(this.#state, kept)
   }
 
   /**

@@ -1,7 +1,8 @@
 /** Verifies backups, and makes one from the data directory of a stopped node, on the real disk. */
 import { InvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { type BucketReference, readContents, streamCountsOf } from '../backup/contents.ts'
+import { type BucketReference, readContents } from '../backup/contents.ts'
+import type { MissingMessages } from '../backup/missing-messages.ts'
 import { backupOfStorage } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { packageVersion } from '../base/version.ts'
@@ -29,9 +30,13 @@ export interface BackupVerification {
    * Absent if there are none.
    */
   readonly lostMessages?: number
+  /** The offsets of streams whose messages the backup lacks. Absent if there are none. */
+  readonly missingMessages?: readonly MissingMessages[]
+  /** True if the backup ends where the log of a stopped node was damaged, so that it lacks all later changes. */
+  readonly isLogCut?: true
   /** The number of streams. Absent if there are none, or if the state was not verified. */
   readonly streams?: number
-  /** The number of messages in the backup's streams, including delayed ones. Absent if `streams` is absent. */
+  /** The number of stream messages, including delayed ones, without missing ones. Absent if `streams` is absent. */
   readonly streamMessages?: number
   /** The objects that the backup needs. Absent if it is self-contained. */
   readonly refersTo?: BucketReference
@@ -42,21 +47,24 @@ export interface BackupVerification {
  * messages.
  */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
-  const { state } = await readContents({ name, parts }, GROUP.id)
+  const { info, state } = await readContents({ name, parts }, GROUP.id)
   return {
     isStateVerified: state !== undefined,
     missingEntries: state?.missingEntries ?? 0,
     ...(state?.missingPages ? { missingPages: state.missingPages } : {}),
     ...(state?.lostMessages ? { lostMessages: state.lostMessages } : {}),
+    ...(state?.missingMessages.length ? { missingMessages: state.missingMessages } : {}),
+    ...(info.logCut && { isLogCut: true }),
     ...(state?.refersTo && { refersTo: state.refersTo }),
-    ...(state && streamCountsOf(state.machine)),
+    ...state?.counts,
   }
 }
 
 /**
  * Yields the bytes of a backup of all data of a stopped node. The other nodes may have confirmed newer messages. The
  * directory is not changed. A directory with a damaged log is rejected, unless `acceptLoss` is set. With `refer`,
- * the backup refers to the bucket for offloaded segments. A node that has evicted some needs that.
+ * the backup refers to the bucket for offloaded segments, without a check of their objects. A node that has evicted some
+ * needs that. With `acceptLoss` alone, the backup refers only to the segments that the directory lacks.
  */
 export async function* backupNode(
   dataDir: string,
@@ -77,6 +85,7 @@ export async function* backupNode(
         storage,
         dataDir,
         acceptLoss,
+        isLogCut: damage !== undefined && storage.report.forgets,
         refer,
         clock: systemClock,
         group: GROUP,

@@ -56,6 +56,8 @@ export interface RepairReport {
   readonly meaning: string | undefined
   /** Whether this repair has accepted the loss of the damaged data, so that the node can be started. */
   readonly accepted: boolean
+  /** What the repair has not examined, so that `findings` says nothing about it. Absent if the node has no streams. */
+  readonly unchecked?: string
 }
 
 /** The damage that a repair found in a data directory, and the action to take if the operator accepts the loss. */
@@ -68,12 +70,15 @@ interface Diagnosis {
 
 const ALL_PARTS = ['store', 'wal', 'streams']
 
+const UNCHECKED =
+  "the segment files of streams, which 'meshmq backup --data' verifies, and objects in a bucket, which 'meshmq bucket check' verifies"
+
 const meanings = {
   store:
     'Accepting moves the store to a lost-* folder; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
     'and the node is in doubt until the other voters have verified its log; checkpoints come from the leader. If the node is the only ' +
-    'voter, all that was in its checkpoint alone is lost for good. If nothing is left, the whole directory is quarantined and the node ' +
-    'starts empty.',
+    'voter, all that was in its checkpoint alone is lost for good. That includes offloaded segments: their objects stay in the bucket, ' +
+    'but only a backup with --refer can make them readable again. If nothing is left, the whole directory is quarantined and the node starts empty.',
   checkpoint:
     'The node cannot start with this checkpoint. If a later release wrote it, start that release. Otherwise keep a copy of the ' +
     'directory and report the defect: other nodes may have the same checkpoint, so do not accept this on more than one of them.',
@@ -101,7 +106,8 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   const { nodeId, findings, meaning, accept } = await diagnose(options)
   const accepted = options.acceptLoss && accept !== undefined
   if (accepted) await accept()
-  return { nodeId, findings, meaning, accepted }
+  const hasSegments = (await options.files.list(options.dataDir)).includes('streams')
+  return { nodeId, findings, meaning, accepted, ...(hasSegments && { unchecked: UNCHECKED }) }
 }
 
 async function diagnose(options: RepairOptions): Promise<Diagnosis> {

@@ -204,6 +204,8 @@ export interface Query {
   readonly task?: BucketTask
   /** For `backup`: leave out the pages of offloaded segments. All queries of one backup must agree. */
   readonly refer?: boolean
+  /** For `backup`: leave out the pages of missing or damaged objects of which no member that answers has a copy. */
+  readonly acceptLoss?: boolean
   /**
    * What the query is about: a queue (as for `peek`), an exchange (`exchange`), a topic (`route`), a destination
    * (`isRouted`), or a stream (as for `readStream`). Optional for `queuePage` and `virtualHosts`, and for
@@ -534,7 +536,9 @@ export interface BackupCursor {
    * it must reach.
    */
   readonly index: number
-  /** The number of the next record in the backup file. Absent while the node is still creating the checkpoint. */
+  /** Identifies the node's check of the objects that the backup refers to. Absent if it refers to none. */
+  readonly listing?: number
+  /** The number of the next record in the backup file. Absent while the checkpoint or that check is in progress. */
   readonly record?: number
   /** The next chunk of the checkpoint to back up. Absent once all chunks were sent. */
   readonly chunk?: number

@@ -8,6 +8,7 @@ import { collectMembers } from '../io/parse.ts'
 import { Progress } from '../io/progress.ts'
 import { expandHome } from '../io/text-file.ts'
 import { type BackupOutput, openBackupOutput } from './backup-output.ts'
+import { describeLosses, describeReference, hasUnacceptedLoss } from './backup-report.ts'
 
 interface BackupOptions extends SessionOptions {
   readonly data?: string
@@ -37,8 +38,11 @@ export function addBackupCommands(program: Command): void {
       ]),
     )
     .option('--refer', "leave offloaded segments in the bucket; the backup is valid for the bucket's --delete-after")
-    .option('--accept-loss', 'back up the remaining messages if some are damaged on disk')
-    .option('--json', 'print a JSON object: file, bytes, and streams and streamMessages if there are streams')
+    .option('--accept-loss', 'back up the remaining messages if some are damaged or missing, on disk or in the bucket')
+    .option(
+      '--json',
+      'print a JSON object: file, bytes, and where they apply streams, streamMessages, refersTo and missingMessages',
+    )
     .addHelpText(
       'after',
       `
@@ -48,7 +52,8 @@ Examples:
   $ meshmq backup rescued.backup --data ./data/n1    # the disks of the other nodes are lost
 
 The file has all messages that were confirmed before the command began, with queues, streams, settings and users. The
-command verifies it, and fails if it could not be restored. With --data the newest confirmed messages may be missing.`,
+command verifies it, and fails if it could not be restored, or lacks messages whose loss nobody has accepted. With --data
+the newest confirmed messages may be missing, and objects in the bucket are not checked.`,
     )
   addSessionOptions(backup).action(makeBackup)
   program
@@ -89,7 +94,9 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
         checkVerification(verification, options)
       })
     bytes = await (data === undefined
-      ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ refer, signal: stop }), stop))
+      ? withStoppableClient(session, (client, stop) =>
+          save(client.admin.backup({ refer, acceptLoss, signal: stop }), stop),
+        )
       : save(backupNode(expandHome(data), { acceptLoss, refer }), stopSignal()))
     await out.commit()
   } catch (error) {
@@ -101,17 +108,21 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
       `the backup is a copy of ${data}: the newest confirmed messages may be missing, if only other nodes had them`,
     )
   }
-  const { streams, streamMessages, refersTo } = verification!
-  const report = { file, bytes, streams, streamMessages, refersTo }
+  const { isStateVerified, missingEntries, ...found } = verification!
+  const { streams, streamMessages, refersTo } = found
+  const report = {
+    file,
+    bytes,
+    ...found,
+    ...(missingEntries > 0 && { missingEntries }),
+    ...(!isStateVerified && { isStateVerified }),
+  }
   const inStreams = streams === undefined ? '' : `, including ${streamMessages} messages in ${streams} streams`
   if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
   else if (json) process.stderr.write(`${JSON.stringify(report)}\n`)
-  if (refersTo !== undefined && !json) await (out.isStdout ? printNote : printLine)(describeReference(refersTo))
-}
-
-function describeReference({ objects, url, validUntil }: NonNullable<BackupVerification['refersTo']>): string {
-  const validity = `${validUntil.getTime() > Date.now() ? 'is' : 'was'} valid until ${validUntil.toISOString()}`
-  return `the backup refers to ${objects} objects in ${url}, and ${validity}`
+  if (refersTo === undefined) return
+  if (!json) await (out.isStdout ? printNote : printLine)(describeReference(refersTo, found))
+  else if (!refersTo.isChecked) printNote(describeReference(refersTo, found))
 }
 
 /**
@@ -152,39 +163,18 @@ async function write(
   return bytes
 }
 
-function checkVerification(
-  { isStateVerified, missingEntries, ...counts }: BackupVerification,
-  { acceptLoss, data }: BackupOptions,
-): void {
+function checkVerification(verification: BackupVerification, { acceptLoss, data }: BackupOptions): void {
+  const { isStateVerified, missingEntries } = verification
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
-  for (const loss of lossesOfStreams(counts)) {
-    if (!acceptLoss) throw new MeshError('Precondition', `${loss}: back up the rest with --accept-loss`)
-    printNote(loss)
-  }
-  if (missingEntries === 0) return
-  if (acceptLoss) return printNote(describeMissing(missingEntries))
+  const losses = describeLosses(verification)
+  if (acceptLoss || !hasUnacceptedLoss(verification)) return losses.forEach((loss) => void printNote(loss))
   // For a running node, `--accept-loss` alone may not help: a node that knows that it has lost messages of queues
   // refuses further backups. So the advice is to stop it and back up its data directory.
   const advice =
-    data === undefined
+    data === undefined && missingEntries > 0
       ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss (for messages of streams, --accept-loss is enough)'
       : 'back up the rest with --accept-loss'
-  throw new MeshError('Precondition', `${describeMissing(missingEntries)}: ${advice}`)
-}
-
-function describeMissing(entries: number): string {
-  return `the backup lacks the messages of ${entries} log entries, which are damaged on the disk of its node`
-}
-
-function lossesOfStreams({
-  missingPages,
-  lostMessages,
-}: Pick<BackupVerification, 'missingPages' | 'lostMessages'>): string[] {
-  const losses: string[] = []
-  if (missingPages)
-    losses.push(`the backup lacks the messages in ${missingPages} pages of streams, which are damaged or missing`)
-  if (lostMessages) losses.push(`the backup lacks ${lostMessages} messages of streams, which were damaged in the log`)
-  return losses
+  throw new MeshError('Precondition', `${losses.join('; ')}: ${advice}`)
 }
 
 async function restoreMember(given: string, { id, cluster, data, json }: RestoreOptions): Promise<void> {
@@ -196,11 +186,15 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   const { restoreNode } = await import('../../index.ts')
   const file = isStdin ? process.stdin : expandHome(given)
   const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
-  const { madeAt, queues, messages, streams, streamMessages, missingEntries } = report
-  for (const loss of lossesOfStreams(report)) printNote(loss)
-  if (missingEntries !== undefined) printNote(describeMissing(missingEntries))
-  if (report.refersTo !== undefined)
-    printNote(`${describeReference(report.refersTo)}: run 'meshmq bucket check' when the cluster has started`)
+  const { madeAt, queues, messages, streams, streamMessages, refersTo, missingMessages } = report
+  for (const loss of describeLosses(report)) printNote(loss)
+  if (refersTo !== undefined) {
+    printNote(`${describeReference(refersTo, report)}: run 'meshmq bucket check' when the cluster has started`)
+    if (missingMessages?.some(({ key, isAccepted }) => key !== undefined && !isAccepted))
+      printNote(
+        "readers wait at a missing object until it is put back, or until 'meshmq bucket check --accept-loss KEY'",
+      )
+  }
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
   await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)

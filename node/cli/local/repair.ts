@@ -35,10 +35,11 @@ async function runRepair({ data, acceptLoss = false, json }: RepairCommandOption
   const { repairNode } = await import('../../index.ts')
   const report = await repairNode(data, { acceptLoss })
   if (json) return printJson(report)
-  const { nodeId, findings, meaning, accepted } = report
+  const { nodeId, findings, meaning, accepted, unchecked } = report
   await printLine(nodeId === undefined ? data : `${data}, node ${nodeId}`)
   for (const finding of findings) await printLine(`  ${finding}`)
-  if (findings.length === 0) await printLine('  nothing is damaged')
+  if (findings.length === 0) await printLine(`  nothing is damaged${unchecked ? ' in the log and the store' : ''}`)
+  if (unchecked) await printLine(`  not checked: ${unchecked}`)
   if (accepted) await printLine('\nAccepted. The node can be started.')
   else if (meaning === undefined) await printLine('\nThere is nothing to accept: start the node.')
   else await printLine(`\n${meaning}\n\nTo accept it, run this again with --accept-loss.`)

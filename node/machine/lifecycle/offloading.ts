@@ -32,11 +32,12 @@ export function releaseObjects(state: State, stream: Stream): void {
     if (offloadedPages > 0) state.bucket.release(segments.slice())
 }
 
-/** Makes all segments local, for the restore of a backup that has their pages. */
-export function forgetObjects({ bucket, offloadingStreams }: State): void {
+/** Makes the segments local, for the restore of a backup that has their pages. Those named in `kept` keep their objects. */
+export function forgetObjects({ bucket, offloadingStreams }: State, kept?: ReadonlySet<string>): void {
   for (const { partitions } of offloadingStreams.values()) {
     for (const partition of partitions) {
-      for (const segment of partition.segments) partition.setObject(bucket, segment, undefined)
+      for (const segment of partition.segments)
+        if (!kept?.has(segment.name)) partition.setObject(bucket, segment, undefined)
     }
   }
 }

@@ -1,0 +1,164 @@
+/** Finds the messages of streams that a backup lacks, by their offsets. */
+import { joinParts } from '../../wire/collections/byte-parts.ts'
+import { type Machine, RECORD_HEADER_BYTES, type StreamSegment } from '../machine/index.ts'
+import { pageBytes, readPage } from '../streams/page.ts'
+import { RecordReader, readPrefix } from '../streams/record.ts'
+
+const PLANNED_MESSAGES_MAX = 65_536
+
+/** Consecutive offsets of a stream whose messages a backup lacks. */
+export interface MissingMessages {
+  /** The name of the stream. */
+  readonly stream: string
+  /** The number of the partition. */
+  readonly partition: number
+  /** The first offset. */
+  readonly first: number
+  /** The offset after the last one. */
+  readonly next: number
+  /** The key of the missing or damaged object that had the messages. Absent if they were lost on the nodes' disks. */
+  readonly key?: string
+  /** Whether an operator had accepted the loss of that object before the backup. */
+  readonly isAccepted: boolean
+}
+
+type Span = [first: number, next: number]
+
+/** Follows the records through the pages that a backup has of one segment, which must be added in their order. */
+export class SegmentScan {
+  /** The number of intact pages. */
+  pages = 0
+  /** The number of messages whose records have the flag "lost". */
+  lostMessages = 0
+  readonly #gaps: Span[] = []
+  #nextPage = 0
+  /** The offset after the last record that is complete, or that belongs to a gap. */
+  #offset = 0
+  /** The beginning of a record's header that the next page continues. */
+  #header: Uint8Array | undefined
+  /** The record that is being read: the offset after its messages, and the number of its bytes that are still to come. */
+  #record: { readonly next: number; bytes: number } | undefined
+
+  add(first: number, bytes: Uint8Array, isIntact: readonly boolean[]): void {
+    for (const [i, isReadable] of isIntact.entries()) if (isReadable) this.#addPage(first + i, pageBytes(bytes, i))
+  }
+
+  /** Returns the offsets that a reader of these pages cannot get. */
+  gapsOf({ first, next, pages }: StreamSegment): Span[] {
+    const gaps: Span[] = this.#nextPage < pages ? [...this.#gaps, [this.#offset, next]] : this.#gaps
+    return gaps.map(([from, to]) => [Math.max(first, from), to])
+  }
+
+  #addPage(number: number, bytes: Uint8Array): void {
+    const { payload, start = payload.length, offset } = readPage(bytes)
+    if (number !== this.#nextPage) {
+      this.#addGap(offset)
+      this.#record = undefined
+    } else if (this.#header !== undefined) {
+      this.#begin(joinParts([this.#header, payload]))
+      this.#consume(this.#header.length)
+    }
+    this.#header = undefined
+    this.#nextPage = number + 1
+    this.pages++
+    this.#consume(start)
+    let at = start
+    while (at + RECORD_HEADER_BYTES <= payload.length) {
+      const length = this.#begin(payload.subarray(at))
+      this.#consume(payload.length - at)
+      at += length
+    }
+    if (at < payload.length) this.#header = new Uint8Array(payload.subarray(at))
+  }
+
+  /** Reads the header of a record, and returns the record's length. */
+  #begin(bytes: Uint8Array): number {
+    const [{ length, lost }, { next }] = [readPrefix(bytes), new RecordReader(bytes)]
+    this.#record = { next, bytes: length }
+    this.lostMessages += lost
+    if (lost > 0) this.#addGap(next)
+    return Math.max(RECORD_HEADER_BYTES, length)
+  }
+
+  #consume(bytes: number): void {
+    if (this.#record === undefined) return
+    this.#record.bytes -= bytes
+    if (this.#record.bytes > 0) return
+    this.#offset = this.#record.next
+    this.#record = undefined
+  }
+
+  #addGap(next: number): void {
+    const last = this.#gaps.at(-1)
+    if (last?.[1] === this.#offset) last[1] = next
+    else this.#gaps.push([this.#offset, next])
+    this.#offset = next
+  }
+}
+
+/** Collects the missing offsets of a backup's state. Offsets that retention has removed do not count. */
+export class MissingOffsets {
+  /** The number of messages in the ranges. An upper bound if some of their offsets have no message. */
+  count = 0
+  readonly #ranges: MissingMessages[] = []
+  readonly #streams: Machine['streams']
+  readonly #namesById: ReadonlyMap<number, string>
+
+  constructor({ streams }: Machine) {
+    this.#streams = streams
+    this.#namesById = new Map(streams.allMetadata().map(({ id, name }) => [id, name]))
+  }
+
+  /** Sorted by stream, partition and offset. */
+  get ranges(): MissingMessages[] {
+    return this.#ranges.toSorted((a, b) =>
+      a.stream === b.stream ? a.partition - b.partition || a.first - b.first : a.stream < b.stream ? -1 : 1,
+    )
+  }
+
+  /** `object` is the object that should have had the messages. */
+  addGaps(
+    { name, messages = Number.POSITIVE_INFINITY }: StreamSegment,
+    gaps: readonly Span[],
+    object: StreamSegment['object'],
+  ): void {
+    if (gaps.length === 0) return
+    const [id, partition] = name.split('-', 2).map(Number) as [number, number]
+    const stream = this.#namesById.get(id)!
+    const retainedFrom = this.#streams.partition(stream, partition)!.offsets.first
+    let count = 0
+    for (const [from, next] of gaps) {
+      const first = Math.max(from, retainedFrom)
+      if (first >= next) continue
+      count += next - first
+      this.#add({ stream, partition, first, next, ...(object && { key: object.key }), isAccepted: !!object?.isLost })
+    }
+    this.count += Math.min(count, messages)
+  }
+
+  /** Adds the messages that are in no segment yet, and whose log entries the backup lacks. */
+  addEntries(isMissing: (index: number) => boolean): void {
+    for (const { name: stream, partitions } of this.#streams.allMetadata()) {
+      for (let partition = 0; partition < partitions; partition++) {
+        const view = this.#streams.partition(stream, partition)!
+        for (let { first: from, next: end } = view.offsets; from < end; ) {
+          const { ranges, sealed } = view.plan(from, end, Number.POSITIVE_INFINITY, PLANNED_MESSAGES_MAX, false)
+          for (const { offset: first, count, index } of ranges) {
+            if (count === 0 || !isMissing(index)) continue
+            this.count += count
+            this.#add({ stream, partition, first, next: first + count, isAccepted: false })
+          }
+          const last = ranges.at(-1)
+          from = Math.max(from + 1, sealed?.segment.next ?? (last === undefined ? end : last.offset + last.count))
+        }
+      }
+    }
+  }
+
+  #add(range: MissingMessages): void {
+    const last = this.#ranges.at(-1)
+    const isAlike = last?.stream === range.stream && last.partition === range.partition && last.key === range.key
+    if (isAlike && last.next === range.first) this.#ranges.splice(-1, 1, { ...last, next: range.next })
+    else this.#ranges.push(range)
+  }
+}
