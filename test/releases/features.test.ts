@@ -1,22 +1,28 @@
 /**
  * Opens what a release wrote with all of its features in use (write-features.js): the directories of its three nodes,
- * its backup, and a backup that this build makes of one directory. Each cluster is upgraded and restarted, too.
+ * its backups, and a backup that this build makes of one directory. Each cluster is upgraded and restarted, too.
  */
-import { createReadStream, existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createReadStream, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { createGunzip } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
-import type { Client } from '../../client/index.ts'
+import { type Client, runLink } from '../../client/index.ts'
+import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { backupNode, repairNode, restoreNode } from '../../node/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { testFolder } from '../bucket/real-nodes.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { ACCESS_KEY_SECRET, adapterOptions, TOKEN } from './protocol-clients.ts'
+import { loadObjects } from './objects.ts'
+import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
 import { expectProtocolsContinue } from './protocol-rules.ts'
 import { type Issued, readProtocolState } from './protocol-state.ts'
 import { unpack } from './released.ts'
+import { newestOrAll, releasesFrom } from './releases.ts'
+import { expectVersion6Continues, type Version6Report } from './version-6-rules.ts'
+import { CLERK, readVersion6State } from './version-6-state.ts'
 
 /** What the release reported about its data. */
 interface Report {
@@ -24,53 +30,92 @@ interface Report {
   readonly messages: Readonly<Record<string, readonly { readonly id: string }[]>>
   /** From release 0.3.0 on. */
   readonly protocols?: { readonly issued: Issued; readonly state: object }
+  /** From release 0.4.0 on. */
+  readonly version6?: Version6Report
+}
+
+/** The data of a release, and the way in which a cluster got it. */
+interface Opened {
+  readonly folder: string
+  readonly report: Report
+  /** The contents of the bucket. */
+  readonly objects: ReadonlyMap<string, Buffer>
+  readonly isRestored: boolean
+  /** The messages of the queue `late`. */
+  readonly late: readonly string[]
 }
 
 const OPTIONS = { tokens: [TOKEN], accessKeySecret: ACCESS_KEY_SECRET, segmentBytes: 2 * 1024 * 1024 }
 const MOVED = 600
 
-const releases = readdirSync(import.meta.dirname)
-  .map((release) => ({ release, folder: path.join(import.meta.dirname, release, 'features') }))
-  .filter(({ folder }) => existsSync(folder))
-
-describe.each(releases)('all features of release $release', ({ folder }) => {
+describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $version', ({ release }) => {
+  const folder = path.join(import.meta.dirname, release, 'features')
   const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
+  const refer = report.version6 !== undefined
   const prepare = async (count: number) => closeAfterTest(await TestMesh.prepare(OPTIONS, count))
   const restore = (mesh: TestMesh, file: AsyncIterable<Uint8Array>) =>
     restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
+  const unzip = (name: string) => createReadStream(path.join(folder, name)).pipe(createGunzip())
+  const withBucket = { folder, report, objects: refer ? loadObjects(folder) : new Map() }
 
   test('are in its data directories', async () => {
     const mesh = await prepare(3)
     for (const id of mesh.ids) unpack(path.join(folder, id), mesh.dataDir(id))
     expect((await repairNode(mesh.dataDir('n1'))).findings).toEqual([])
-    await check(mesh, report, ['after the backup'])
+    await check(mesh, { ...withBucket, isRestored: false, late: ['after the backup'] })
   })
 
-  test('are in its backup', async () => {
+  test('are in its backup, which needs no object of the bucket', async () => {
     const mesh = await prepare(1)
-    await restore(mesh, createReadStream(path.join(folder, 'backup.gz')).pipe(createGunzip()))
-    await check(mesh, report, [])
+    await restore(mesh, unzip('backup.gz'))
+    await check(mesh, { folder, report, objects: new Map(), isRestored: true, late: [] })
     const client = await mesh.clientOf(undefined, { token: TOKEN })
     expect(await take(client, 'temporary')).toEqual(['held'])
   })
 
+  if (refer) {
+    test('are in its backup that refers to the bucket', async () => {
+      const mesh = await prepare(1)
+      await restore(mesh, unzip('referring-backup.gz'))
+      await check(mesh, { ...withBucket, isRestored: true, late: [] })
+    })
+  }
+
   test('are in a backup of one of its directories', async () => {
     const mesh = await prepare(1)
     unpack(path.join(folder, 'n2'), mesh.dataDir('left'))
-    await restore(mesh, backupNode(mesh.dataDir('left')))
-    await check(mesh, report, ['after the backup'])
+    await restore(mesh, backupNode(mesh.dataDir('left'), { refer }))
+    await check(mesh, { ...withBucket, isRestored: true, late: ['after the backup'] })
   })
 })
 
-async function check(mesh: TestMesh, report: Report, late: readonly string[]): Promise<void> {
-  const { protocols } = report
+/** Starts the object store and the cluster at the other end of the links. */
+async function startSurroundings({ folder, objects }: Opened) {
+  const store = closeAfterTest(await MemoryObjectStore.start())
+  for (const [key, body] of objects) store.objects.set(key, { body, writtenAt: new Date(0) })
+  const mesh = closeAfterTest(await TestMesh.prepare({ segmentBytes: OPTIONS.segmentBytes }, 1))
+  unpack(path.join(folder, 'remote'), mesh.dataDir('n1'))
+  await (await mesh.startNode('n1')).ready()
+  return { store, bucket: store.nodeOption(testFolder()), remote: await mesh.client('n1') }
+}
+
+async function check(mesh: TestMesh, opened: Opened): Promise<void> {
+  const { report, late, objects, isRestored } = opened
+  const { protocols, version6 } = report
+  const surroundings = version6 && (await startSurroundings(opened))
   const ports = () => mesh.node('n1').adapterPorts
+  const clustersOf = (client: Client) => ({ client, ports: ports(), remote: surroundings!.remote, runLink })
   const start = async () => {
-    await Promise.all(mesh.ids.map((id) => mesh.startNode(id, protocols && id === 'n1' ? adapterOptions() : {})))
+    const optionsOf = (id: string) => ({
+      ...(protocols && id === 'n1' && patientAdapterOptions()),
+      bucket: surroundings?.bucket,
+    })
+    await Promise.all(mesh.ids.map((id) => mesh.startNode(id, optionsOf(id))))
     await mesh.ready()
     const client = await mesh.clientOf(undefined, { token: TOKEN, logger: false })
     await expectState(client, report)
     if (protocols) expect(await readProtocolState(client, ports(), protocols.issued)).toMatchObject(protocols.state)
+    if (version6) expect(await readVersion6State(clustersOf(client), version6.issued)).toMatchObject(version6.state)
     return client
   }
   const before = await start()
@@ -88,6 +133,18 @@ async function check(mesh: TestMesh, report: Report, late: readonly string[]): P
   await expectUsers(mesh)
   await expectMove(client)
   if (protocols) await expectProtocolsContinue(client, ports(), protocols.issued)
+  if (version6 && surroundings) {
+    const clerk = await mesh.clientOf(undefined, { ...CLERK, logger: false })
+    const { store } = surroundings
+    await expectVersion6Continues({
+      ...version6,
+      ...clustersOf(client),
+      clerk,
+      store,
+      objectsBefore: objects,
+      isRestored,
+    })
+  }
   await eventually(() => new Set(statuses().map(({ stateHash }) => stateHash)).size === 1, { what: 'the states agree' })
 }
 

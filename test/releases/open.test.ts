@@ -10,6 +10,7 @@ import { type MeshNode, startNode } from '../../node/index.ts'
 import { agreedState } from '../support/admin.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { unpack } from './released.ts'
+import { newestOrAll, RELEASES } from './releases.ts'
 
 /** What the release reported about the data before its processes ended. */
 interface Report {
@@ -20,7 +21,6 @@ interface Report {
 /** Longer than the time after which messages of a client that is gone return to their queue, milliseconds. */
 const HELD_MS = 60_000
 
-const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter((entry) => entry.isDirectory())
 const closing: (() => unknown)[] = []
 
 afterEach(async () => {
@@ -63,7 +63,7 @@ const late = Array.from({ length: 10 }, (_, i) => [{ order: 100 + i }, 1])
 /** `job 0` was given back, and `job 1` is delayed for a day. */
 const jobs = [['job 0', 2], ...Array.from({ length: 8 }, (_, i) => [`job ${2 + i}`, 1])]
 
-describe.each(releases.map(({ name }) => name))('data that release %s wrote', (release) => {
+describe.each(newestOrAll(RELEASES))('data that release $version wrote', ({ release }) => {
   test.each([
     { kind: 'sole', title: 'a node alone, whose last write was torn, has all but that', torn: [] },
     { kind: 'three', title: 'three nodes have what one of them lost', torn: [[{ order: 'torn' }, 1]] },

@@ -23,6 +23,12 @@ export function adapterOptions(ports: AdapterPorts = {}) {
   return Object.fromEntries(ADAPTERS.map((name) => [name, { listen: `127.0.0.1:${ports[name] ?? 0}` }]))
 }
 
+/** Like `adapterOptions`. Members of Kafka's consumer protocol then stay in their groups without heartbeats. */
+export function patientAdapterOptions(ports: AdapterPorts = {}) {
+  const options = adapterOptions(ports)
+  return { ...options, kafka: { ...options.kafka!, consumerSessionTimeoutMs: 1_800_000 } }
+}
+
 export async function connectProtocols(ports: AdapterPorts, key: AccessKey) {
   const aws = {
     endpoint: `http://127.0.0.1:${ports.sqs}`,

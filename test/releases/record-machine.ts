@@ -7,7 +7,8 @@ import process from 'node:process'
 import { gzipSync } from 'node:zlib'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { withRandomProducers } from '../machine/kafka/producers/mixed-log.ts'
-import { type LogEntry, randomLog } from '../machine/random/log.ts'
+import { randomFlows } from '../machine/random/flows.ts'
+import { type LogEntry, randomLog, randomOf } from '../machine/random/log.ts'
 import { withRandomPipelines } from '../machine/redis/mixed-log.ts'
 import { applyToBoth } from '../machine/support/beside-model.ts'
 import { fc } from '../support/property.ts'
@@ -17,6 +18,7 @@ import { type MachineRecord, machineOf, replay } from './machine-record.ts'
 const RANDOM_LOGS = 36
 const PIPELINE_LOGS = 18
 const PRODUCER_LOGS = 12
+const FLOW_LOGS = 8
 const COMBINED_LOGS = 20
 const FROM_THE_START = { index: 1, version: MACHINE_VERSION }
 
@@ -34,6 +36,9 @@ const records = [
   ...fc
     .sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 43 })
     .map((log) => recordOf(withRandomProducers(log, new Set()).entries, FROM_THE_START)),
+  ...fc
+    .sample(fc.noBias(randomLog), { numRuns: FLOW_LOGS, seed: 44 })
+    .map((log) => recordOf(withRandomPipelines(log, randomFlows(randomOf(log))).entries, FROM_THE_START)),
 ]
 writeFileSync(file, gzipSync(JSON.stringify(records), { level: 9 }))
 

@@ -10,6 +10,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Declaration, readDeclarations } from '../../scripts/api-docs/declarations.ts'
 import { readText } from '../tidy/sources.ts'
 import type {} from './a87c527/program.ts'
+import type {} from './b61466cc/program.ts'
+import { newestOrAll, releasesFrom } from './releases.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 const entryPoints = {
@@ -19,7 +21,13 @@ const entryPoints = {
   'meshmq/opentelemetry': 'client/opentelemetry',
 }
 const modules = Object.keys(entryPoints)
-const releases = ['a87c527', '56ef0fa7']
+const releases = newestOrAll(releasesFrom('0.2.0')).map(({ release }) => release)
+/** Each program must compile against the release that it was written for, and against all later ones. */
+const programs = (['0.2.0', '0.4.0'] as const).flatMap((version) => {
+  const since = releasesFrom(version).map(({ release }) => release)
+  const againstAll = [...releases.filter((release) => since.includes(release)), 'present']
+  return againstAll.map((against) => ({ version, release: since[0]!, against }))
+})
 let folder: string
 /** The declarations that the API reference lists, for each entry point. */
 let documented: Declaration[][]
@@ -61,14 +69,14 @@ beforeAll(() => {
   }
   const build = path.join(root, 'tsconfig.build.json')
   expect(tsc('-p', build, '--emitDeclarationOnly', '--noCheck', '--outDir', 'present')).toBe('')
-  copyFileSync(path.join(import.meta.dirname, 'a87c527/program.ts'), path.join(folder, 'program.ts'))
   documented = declarationsIn(root, '.ts')
 })
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
 describe('a program of an earlier release', () => {
-  it.each([...releases, 'present'])('compiles against the %s declarations', (against) => {
+  it.each(programs)('of $version compiles against the $against declarations', ({ release, against }) => {
+    copyFileSync(path.join(import.meta.dirname, release, 'program.ts'), path.join(folder, 'program.ts'))
     expect(compile('program.ts', against)).toBe('')
   })
 

@@ -1,19 +1,23 @@
 /**
- * Writes the directories of three nodes and a backup with a release from 0.3.0 on, in which every feature has left its
- * state: `npx tsx test/releases/write-features.js PROJECT NAME`, as for write.js. The result is the folder
- * test/releases/NAME/features, which features.test.ts opens.
+ * Writes the directories of three nodes, their bucket and both kinds of backup with a release from 0.4.0 on, in which
+ * every feature has left its state: `npx tsx test/releases/write-features.js PROJECT NAME`, as for write.js. The result
+ * is the folder test/releases/NAME/features, which features.test.ts opens. Its `remote` is the only node of a second
+ * cluster, at the other end of the links.
  *
  * The checkpoints have an exchange and an idle queue that expires. Release 0.2.0 cannot read such a checkpoint itself.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import amqp from 'amqplib'
-import { ACCESS_KEY_SECRET, adapterOptions, TOKEN } from './protocol-clients.ts'
+import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
+import { saveObjects } from './objects.ts'
+import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
 import { readProtocolState, writeProtocolState } from './protocol-state.ts'
-import { connect, end, pack, ready, startNode, target } from './writing.js'
+import { readVersion6State, writeVersion6State } from './version-6-state.ts'
+import { connect, end, pack, ready, runLink, startNode, target } from './writing.js'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -26,35 +30,56 @@ const ids = ['n1', 'n2', 'n3']
 const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://127.0.0.1:${7397 + i}`]))
 const folder = path.join(target, 'features')
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-release-'))
+const store = await MemoryObjectStore.start()
+const remoteCluster = { n1: 'ws://127.0.0.1:7396' }
+mkdirSync(path.join(scratch, 'remote'))
+const remoteNode = startNode(path.join(scratch, 'remote'), 'n1', remoteCluster)
 const nodes = ids.map((id) =>
   startNode(scratch, id, cluster, {
     tokens: [TOKEN],
     trailingLogBytesMax: 1024 * 1024,
     accessKeySecret: ACCESS_KEY_SECRET,
-    ...(id === 'n1' && adapterOptions(PORTS)),
+    bucket: store.nodeOption(scratch),
+    ...(id === 'n1' && patientAdapterOptions(PORTS)),
   }),
 )
 try {
-  await ready(cluster)
+  await Promise.all([cluster, remoteCluster].map(ready))
   const client = await connect({ servers: Object.values(cluster), token: TOKEN, logger: false })
   await cutEntries(client)
   await declareOverAmqp()
   await fill(client)
   const issued = await writeProtocolState(client, PORTS)
+  const remote = await connect({ servers: remoteCluster.n1, logger: false })
+  const clusters = { client, ports: PORTS, remote, runLink }
+  const issuedInVersion6 = await writeVersion6State(clusters, store)
   await leaveWorkUnderWay(client)
   rmSync(folder, { recursive: true, force: true })
-  const told = { ...(await tell(client)), protocols: { issued, state: await readProtocolState(client, PORTS, issued) } }
+  const told = {
+    ...(await tell(client)),
+    protocols: { issued, state: await readProtocolState(client, PORTS, issued) },
+    version6: {
+      issued: issuedInVersion6,
+      state: await readVersion6State(clusters, issuedInVersion6),
+      bucket: { ...(await client.admin.bucketStatus()), members: undefined },
+    },
+  }
+  const referringBackup = await backupAt(cluster.n1, { refer: true })
   // A backup makes a checkpoint on its node.
   let backup
   for (const url of Object.values(cluster)) backup = await backupAt(url)
   await client.queue('late').send('after the backup')
-  await Promise.all(nodes.map((node) => end(node, 'SIGKILL')))
-  void client.close()
+  await Promise.all([...nodes, remoteNode].map((node) => end(node, 'SIGKILL')))
+  for (const each of [client, remote]) void each.close()
   for (const id of ids) pack(path.join(scratch, id), path.join(folder, id))
   writeFileSync(path.join(folder, 'backup.gz'), gzipSync(backup, { level: 9 }))
+  writeFileSync(path.join(folder, 'referring-backup.gz'), gzipSync(referringBackup, { level: 9 }))
+  pack(path.join(scratch, 'remote/n1'), path.join(folder, 'remote'))
+  saveObjects(store, folder)
   writeFileSync(path.join(folder, 'told.json'), `${JSON.stringify(told, undefined, 2)}\n`)
 } finally {
-  for (const node of nodes) node.kill('SIGKILL')
+  for (const node of [...nodes, remoteNode]) node.kill('SIGKILL')
+  await store.close()
   rmSync(scratch, { recursive: true, force: true })
 }
 
@@ -165,10 +190,10 @@ async function tell(client) {
   return { definitions, messages }
 }
 
-async function backupAt(url) {
+async function backupAt(url, options) {
   const client = await connect({ servers: url, token: TOKEN })
   const parts = []
-  for await (const part of client.admin.backup()) parts.push(part)
+  for await (const part of client.admin.backup(options)) parts.push(part)
   await client.close()
   return Buffer.concat(parts)
 }

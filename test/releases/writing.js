@@ -12,7 +12,7 @@ const [project, name] = process.argv.slice(2)
 if (name === undefined) throw new Error('usage: node SCRIPT PROJECT NAME')
 const { resolve } = createRequire(path.resolve(project, 'package.json'))
 const root = path.dirname(resolve('meshmq/package.json'))
-export const { connect } = await import(pathToFileURL(path.join(root, 'dist/client/index.js')).href)
+export const { connect, runLink } = await import(pathToFileURL(path.join(root, 'dist/client/index.js')).href)
 export const target = path.join(import.meta.dirname, name)
 
 const READY_LOOKS_MAX = 300

@@ -53,7 +53,7 @@ export function readText(file: string): string {
 }
 
 export function markdownIn(folder: string): string[] {
-  return readdirSync(path.join(import.meta.dirname, '../..', folder), { recursive: true, encoding: 'utf8' })
+  return readdirSync(path.join(repository, folder), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.md'))
     .map((file) => path.posix.join(folder, file.split(path.sep).join('/')))
 }

@@ -1,0 +1,22 @@
+/** The releases whose data and programs this folder keeps, oldest first. */
+import { hasAllRuns } from '../support/property.ts'
+
+export const RELEASES = [
+  { release: 'dd7a707', version: '0.1.0', machineVersion: 3 },
+  { release: 'a87c527', version: '0.2.0', machineVersion: 4 },
+  { release: '56ef0fa7', version: '0.3.0', machineVersion: 5 },
+  { release: 'b61466cc', version: '0.4.0', machineVersion: 6 },
+] as const
+
+export type Release = (typeof RELEASES)[number]
+
+export const NEWEST_RELEASE: Release = RELEASES.at(-1)!
+
+export function releasesFrom(version: Release['version']): Release[] {
+  return RELEASES.slice(RELEASES.findIndex((each) => each.version === version))
+}
+
+/** For a costly test with a case for each release: only the last case, unless MESHMQ_RUNS is `all`. */
+export function newestOrAll<Case>(cases: readonly Case[]): Case[] {
+  return cases.slice(hasAllRuns ? 0 : -1)
+}

@@ -1,0 +1,44 @@
+/** The version of this build, and the lists of releases in the changelog and the manual. */
+import { readdirSync } from 'node:fs'
+import { expect, it } from 'vitest'
+import { packageVersion } from '../../node/base/version.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { NEWEST_RELEASE, RELEASES } from '../releases/releases.ts'
+import { markdownIn, readText } from './sources.ts'
+
+it('this build reports a later version than the last release', () => {
+  const [number] = packageVersion().split('-')
+  expect(number).toMatch(/^\d+\.\d+\.\d+$/)
+  expect(number!.localeCompare(NEWEST_RELEASE.version, 'en', { numeric: true }), packageVersion()).toBe(1)
+})
+
+it('the lock file and the commands of the manual have the version of this build', () => {
+  const lock = JSON.parse(readText('package-lock.json'))
+  const named = ['README.md', ...markdownIn('docs')].flatMap((page) =>
+    [...readText(page).matchAll(/\bmeshmq(?:-client)?-(\d\S*)\.tgz/g)].map(([, version]) => version),
+  )
+  expect(named).not.toEqual([])
+  expect([...new Set([lock.version, lock.packages[''].version, ...named])]).toEqual([packageVersion()])
+})
+
+it('each release in the changelog has its data in test/releases', () => {
+  const sections = [...readText('CHANGELOG.md').matchAll(/^## (\d\S*)\n\nCommit `(\w+)`/gm)]
+  expect(readText('CHANGELOG.md').match(/^## \d/gm)).toHaveLength(sections.length)
+  expect(sections.toReversed().map(([, version, release]) => ({ release, version }))).toEqual(
+    RELEASES.map(({ release, version }) => ({ release, version })),
+  )
+  const folders = readdirSync(new URL('../releases', import.meta.url), { withFileTypes: true }).filter((entry) =>
+    entry.isDirectory(),
+  )
+  expect(folders.map(({ name }) => name).sort()).toEqual(RELEASES.map(({ release }) => release).sort())
+})
+
+it('the manual has the machine version of each release, and of this build', () => {
+  const [upgrade, protocol] = [readText('docs/operations/upgrade.md'), readText('docs/PROTOCOL.md')]
+  const columns = [...RELEASES, { version: 'Unreleased', machineVersion: MACHINE_VERSION }]
+  expect(upgrade).toContain(`| Release | ${columns.map(({ version }) => version).join(' | ')} |`)
+  expect(upgrade).toContain(`| Machine version | ${columns.map(({ machineVersion }) => machineVersion).join(' | ')} |`)
+  for (const { machineVersion, version } of RELEASES)
+    expect(protocol).toContain(`| machine | ${machineVersion} | ${version} | \``)
+  expect(protocol).toContain(`| machine | ${MACHINE_VERSION} | `)
+})
