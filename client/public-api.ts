@@ -148,6 +148,7 @@ export type {
   BucketMember,
   BucketStatus,
   BucketUsage,
+  MissingObjects,
 } from '../wire/model/management/bucket.ts'
 export type {
   GroupDelivery,

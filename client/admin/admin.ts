@@ -338,8 +338,8 @@ export class Admin {
 
   /**
    * Sets the bucket to which streams with `offload` move their closed segments, as `s3://name/prefix`. Rejects with
-   * `Precondition` unless every member can write, read and delete there, or if the cluster has objects elsewhere.
-   * Requires the permission `admin`.
+   * `Precondition` unless every member can write, read and delete there, or if the cluster has objects and the bucket is
+   * no replica of theirs. Requires the permission `admin`.
    */
   setBucket(url: string, options?: SetBucketOptions): Promise<void> {
     return new BucketCalls(this.#session, this.#settings).set(url, options)

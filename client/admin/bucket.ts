@@ -7,6 +7,8 @@ import {
   type BucketStatus,
   type BucketTask,
   bucketProblem,
+  type ClaimedBucket,
+  type MissingObjects,
   type TaskProgress,
 } from '../../wire/model/management/bucket.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
@@ -24,6 +26,10 @@ export interface SetBucketOptions extends CallOptions {
    * takes effect when the former one has passed. Default: the present value, or three days.
    */
   readonly deleteAfterMs?: number | undefined
+  /** Accepts a bucket that has none of the cluster's objects, as after the loss of the whole bucket. Default: false. */
+  readonly acceptMissing?: boolean | undefined
+  /** Called if the bucket was set, but lacks some of the cluster's objects, as a replica may. */
+  readonly onMissing?: ((missing: MissingObjects) => void) | undefined
 }
 
 /** The options of `admin.checkBucket`. */
@@ -50,16 +56,21 @@ export class BucketCalls {
   }
 
   async set(url: string, options: SetBucketOptions = {}): Promise<void> {
-    rejectUnknown('setBucket', options, ['deleteAfterMs', 'signal'])
-    const [{ deleteAfterMs }, signal] = [options, signalOf(options)]
+    rejectUnknown('setBucket', options, ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal'])
+    const [{ deleteAfterMs, onMissing }, signal] = [options, signalOf(options)]
     rejectProblem(bucketProblem(url, deleteAfterMs))
-    await this.#run({ kind: 'testAccess', url }, signal)
+    if (onMissing !== undefined && typeof onMissing !== 'function')
+      throw new MeshError('Validation', 'onMissing must be a function')
+    const acceptMissing = flag('acceptMissing', options.acceptMissing, false)
+    const claimed = await this.#run({ kind: 'testAccess', url, claims: true, acceptMissing }, signal)
+    const { missing, ...claim } = (claimed ?? {}) as Partial<ClaimedBucket>
     await this.#session.publisher.command(
-      { type: 'setBucket', url, ...defined({ deleteAfterMs }) },
+      { type: 'setBucket', url, ...defined({ deleteAfterMs }), ...claim },
       this.#timeoutMs,
       undefined,
       signal,
     )
+    if (missing !== undefined && missing.count > 0) onMissing?.(missing)
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {

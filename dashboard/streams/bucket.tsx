@@ -26,6 +26,9 @@ export function Bucket() {
         <Detail label="Offloaded">{`${bytes(bucket.offloadedBytes)}, stored as ${bytes(bucket.objectBytes)} in ${counted(bucket.objects, 'object')}`}</Detail>
         <Detail label="Waiting">{bytes(bucket.waitingBytes)}</Detail>
         <Detail label="To be deleted">{`${bytes(bucket.deletionBytes)}, after ${duration(bucket.deleteAfterMs)}`}</Detail>
+        <Detail label="Deletions wait for">
+          {bucket.borrowers && `the copying into ${bucket.borrowers.join(', ')}`}
+        </Detail>
         <Detail label="To be copied">{bucket.borrowed > 0 && counted(bucket.borrowed, 'object')}</Detail>
         <Detail label="Accepted as lost">{bucket.lost > 0 && counted(bucket.lost, 'object')}</Detail>
       </dl>

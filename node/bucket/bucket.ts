@@ -4,18 +4,24 @@
  */
 import { setMaxListeners } from 'node:events'
 import { MeshError } from '../../wire/errors.ts'
-import type {
-  BucketMember,
-  BucketMetrics,
-  BucketStatus,
-  BucketTask,
-  StoreCounts,
-  TaskProgress,
+import {
+  type BucketMember,
+  type BucketMetrics,
+  type BucketStatus,
+  type BucketTask,
+  bucketProblem,
+  parseBucketUrl,
+  type StoreCounts,
+  type TaskProgress,
 } from '../../wire/model/management/bucket.ts'
-import type { OffloadedSegment, StreamSegment } from '../machine/index.ts'
+import type { BucketIdentity, OffloadedSegment, StreamSegment } from '../machine/index.ts'
 import type { StreamSegments } from '../streams/segments.ts'
 import { AccessMonitor } from './access.ts'
 import { type CheckOptions, checkBucket, confirmLoss } from './check.ts'
+import { claimBucket } from './claims/claim-bucket.ts'
+import { Claims, storeForReads } from './claims/claims.ts'
+import { findClaim } from './claims/folder.ts'
+import { Notices } from './claims/notices.ts'
 import type { BucketContext } from './context.ts'
 import { countedStore } from './counted-store.ts'
 import { Deleter, type DeleterOptions } from './deleter.ts'
@@ -26,7 +32,9 @@ import { ObjectReferences } from './references.ts'
 import { asBucketError, BucketError, type ObjectStore } from './store.ts'
 import { Tasks } from './tasks.ts'
 import { OBJECTS_MAX, Uploader } from './uploader.ts'
-import { Verifier, verifyObject } from './verifier.ts'
+import { Verdicts } from './verdicts.ts'
+import { Verifier } from './verifier.ts'
+import { verifyObject } from './verify-object.ts'
 
 export interface NodeBucketOptions
   extends Omit<BucketContext, 'store' | 'uniqueName' | 'signal'>,
@@ -74,10 +82,20 @@ export class NodeBucket {
       uniqueName: () => generateNonce().toString(36) + generateNonce().toString(36),
       onFatal: (error: unknown) => void (signal.aborted || given.onFatal(error)),
     }
-    const verifier = new Verifier(context)
+    const claims = new Claims({
+      ...context,
+      isLeader: () => leader() === own,
+      confirmAgreement: () => this.members.confirmAgreement(),
+      onStoreChanged: () => this.#onStoreChanged(),
+    })
+    const verdicts = new Verdicts({ ...context, claims })
+    const verifier = new Verifier({ ...context, claims, verdicts })
     const isLocal = (segment: StreamSegment) => segments.pages.isLocal(segment)
     const options = {
       ...context,
+      claims,
+      notices: new Notices(context),
+      verdicts,
       verifier,
       isLocal,
       pages: segments.pages,
@@ -85,7 +103,11 @@ export class NodeBucket {
     }
     const followers = () => [own, ...others().filter(isConnected)].filter((id) => id !== leader()).sort()
     this.#options = options
-    this.reader = new ObjectReader({ ...options, onError: (segment, error) => verifier.report(segment, error) })
+    this.reader = new ObjectReader({
+      ...options,
+      store: () => storeForReads(context.store(), claims),
+      onError: (segment, error) => verdicts.noteError(segment, error),
+    })
     this.members = new BucketMembers({ ...options, report: () => this.#report() })
     this.#uploader = new Uploader({
       ...options,
@@ -100,7 +122,7 @@ export class NodeBucket {
 
   /** Call it once a second. */
   check(): void {
-    const { leader, machine, own, propose, signal, uniqueName } = this.#options
+    const { claims, leader, machine, notices, own, propose, signal, uniqueName, verdicts } = this.#options
     const bucket = machine.bucket.current
     if (bucket === undefined || signal.aborted) return
     if (bucket.folder === '') {
@@ -113,6 +135,9 @@ export class NodeBucket {
     this.#run(this.#options.verifier)
     // A node that lags would upload segments that are offloaded already.
     if (leader() === undefined) return
+    this.#run(claims)
+    if (claims.isOwner) this.#run(notices)
+    this.#run(verdicts)
     this.#run(this.#uploader)
     this.#run(this.#deleter)
   }
@@ -123,8 +148,10 @@ export class NodeBucket {
 
   /** Null if the cluster has no bucket. */
   async status(): Promise<BucketStatus | null> {
-    const usage = this.#options.machine.bucket.usage()
-    return usage === undefined ? null : { ...usage, members: await this.members.reports() }
+    const { machine, notices } = this.#options
+    const [usage, { borrowers }] = [machine.bucket.usage(), notices]
+    if (usage === undefined) return null
+    return { ...usage, members: await this.members.reports(), ...(borrowers.length > 0 && { borrowers }) }
   }
 
   runTask(id: string, task: BucketTask): Promise<TaskProgress> {
@@ -136,10 +163,15 @@ export class NodeBucket {
   }
 
   /** Verifies an object of a checkpoint that is being installed. The machine may not know that bucket yet. */
-  verifyStaged(name: string, segment: OffloadedSegment): Promise<BucketError | undefined> {
-    const context = { ...this.#options, store: () => this.#storeOf(name) }
-    const isSuspect = segment.object.isLost || context.verifier.isDamaged(segment)
-    return verifyObject(context, segment, isSuspect ? 'full' : 'ends').then(() => undefined, asBucketError)
+  async verifyStaged(bucket: BucketIdentity, segment: OffloadedSegment): Promise<BucketError | undefined> {
+    const context = { ...this.#options, store: () => this.#storeOf(bucket.name) }
+    try {
+      if (bucket.claim !== undefined) await findClaim(context, bucket)
+      await verifyObject(context, segment, 'checksums')
+      return undefined
+    } catch (error) {
+      return asBucketError(error)
+    }
   }
 
   /** Answers the questions of backups. */
@@ -162,26 +194,47 @@ export class NodeBucket {
     return [
       problem !== undefined && 'work with the bucket fails on this node: see meshmq bucket status',
       damaged > 0 && `${damaged} objects in the bucket are missing or damaged: see meshmq bucket check`,
-      borrowed > 0 && `${borrowed} objects are still to be copied from the folder of the cluster that was backed up`,
+      borrowed > 0 &&
+        `${borrowed} objects are still to be copied from the folder of the cluster that was backed up or copied`,
       this.#uploader.isAtLimit && `the bucket has the limit of ${OBJECTS_MAX} objects, so further segments stay local`,
     ].filter((each) => each !== false)
   }
 
   async #perform(task: BucketTask): Promise<unknown> {
-    if (task.kind === 'testAccess') return await this.members.test(task.url)
+    if (task.kind === 'testAccess') return await this.#testAccess(task)
     if (this.#options.machine.bucket.current === undefined)
       throw new MeshError('Precondition', 'the cluster has no bucket: see meshmq bucket set')
     return await (task.kind === 'check' ? checkBucket(this.#options, task) : confirmLoss(this.#options, task.key))
   }
 
+  async #testAccess({
+    url,
+    claims,
+    acceptMissing = false,
+  }: Extract<BucketTask, { kind: 'testAccess' }>): Promise<unknown> {
+    const { hasClaims } = this.#options.machine.bucket
+    const problem = bucketProblem(url, undefined, hasClaims)
+    if (problem !== undefined) throw new MeshError('Validation', problem)
+    await this.members.test(url)
+    return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
+  }
+
+  #onStoreChanged(): void {
+    this.#access?.doubt()
+    this.#options.verifier.searchSoon()
+    for (const { failures } of this.#workers) failures.clear()
+  }
+
   #report(): Pick<BucketMember, 'problem'> & Pick<BucketMetrics, 'localBytes' | 'damaged'> {
-    const problem = this.#access?.problem ?? this.#workers.map(({ failures }) => failures.problem).find(Boolean)
-    const damaged = this.#options.verifier.damaged().filter(({ object }) => !object.isLost).length
+    const { claims, machine, verdicts } = this.#options
+    const problem =
+      this.#access?.problem ?? claims.problem ?? this.#workers.map(({ failures }) => failures.problem).find(Boolean)
+    const damaged = machine.bucket.current === undefined ? 0 : verdicts.damagedCount
     return { ...(problem !== undefined && { problem }), localBytes: this.#evictor.localBytes, damaged }
   }
 
-  get #workers(): readonly (Uploader | Evictor | Deleter | Verifier)[] {
-    return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier]
+  get #workers(): readonly (Uploader | Evictor | Deleter | Verifier | Notices)[] {
+    return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier, this.#options.notices]
   }
 
   #start(): AccessMonitor {

@@ -1,42 +1,50 @@
 /** The operator's checks: compares the bucket with the replicated state, and confirms that an object is really lost. */
 import { MeshError } from '../../wire/errors.ts'
-import type { BucketCheck, BucketFault, BucketTask } from '../../wire/model/management/bucket.ts'
+import type { BucketCheck, BucketTask } from '../../wire/model/management/bucket.ts'
 import { pause } from '../base/clock.ts'
-import { isOffloaded, segmentNameIn } from '../machine/index.ts'
+import { type OffloadedSegment, segmentNameIn } from '../machine/index.ts'
 import { testAccess } from './access.ts'
+import type { FolderOptions } from './claims/folder.ts'
 import { forEachAtOnce } from './context.ts'
+import { type DeletionOptions, deleteObject, findBorrowers } from './deleter.ts'
+import { faultsOf } from './missing.ts'
 import { asBucketError, type ListedObject } from './store.ts'
 import { encodeObject, UPLOAD_MS_MAX, type UploadOptions } from './upload.ts'
+import type { Verdicts } from './verdicts.ts'
 import type { Verifier } from './verifier.ts'
 
 const REQUESTS_MAX = 8
-const FAULTS_MAX = 1_000
 const RELEASE_POLL_MS = 20
 
-export interface CheckOptions extends UploadOptions {
+export interface CheckOptions extends UploadOptions, DeletionOptions, FolderOptions {
+  readonly verdicts: Verdicts
   readonly verifier: Verifier
-  /** Resolves when this node has applied all that was committed before the call. Rejects without a quorum. */
-  readonly catchUp: () => Promise<unknown>
 }
 
 export async function checkBucket(
   options: CheckOptions,
   { deleteOrphans, full }: Extract<BucketTask, { kind: 'check' }>,
 ): Promise<BucketCheck> {
-  const { machine, signal, verifier } = options
+  const { catchUp, claims, machine, signal, verdicts, verifier } = options
+  await catchUp()
+  await claims.confirmOwner()
+  const segments = machine.bucket.offloaded()
+  const problems = new Map<OffloadedSegment, string>()
+  let lost = 0
   // The listing comes first, so that a store that is down fails the check at once.
   const orphans = await checkOrphans(options, deleteOrphans)
-  const segments = machine.bucket.offloaded().filter(({ object }) => !object.isLost)
-  const faults: BucketFault[] = []
-  let faulty = 0
   await forEachAtOnce(segments, REQUESTS_MAX, async (segment) => {
     if (signal.aborted) throw new MeshError('Connection', 'the node stops')
-    const error = await verifier.verify(segment, full ? 'full' : 'ends')
-    if (error === undefined || verifier.current(segment) === undefined || ++faulty > FAULTS_MAX) return
-    const { name, object, first, next } = segment
-    faults.push({ key: object.key, ...machine.bucket.placeOf(name)!, first, next, problem: error.message })
+    const { key, isLost } = segment.object
+    const error = await verifier.verify(segment, full || isLost ? 'full' : 'ends')
+    if (error === undefined || machine.bucket.segmentOf(key) === undefined) return
+    if (isLost) lost++
+    else problems.set(segment, error.message)
   })
-  return { objects: segments.length, faulty, faults: faults.sort((a, b) => (a.key < b.key ? -1 : 1)), ...orphans }
+  await verdicts.record()
+  const faults = faultsOf(options, [...problems.keys()], (segment) => problems.get(segment)!)
+  const { borrowed } = machine.bucket.current!.totals
+  return { objects: segments.length - lost, faulty: problems.size, faults, ...orphans, lost, borrowed }
 }
 
 /** This is the only code that deletes by listing. It lists only the cluster's own folder. */
@@ -66,7 +74,10 @@ async function checkOrphans(
     const old = orphans.filter(
       (each) => deletes && each.ageMs > Math.max(deleteAfterMs, segmentOf(each) ? 2 * UPLOAD_MS_MAX : 0),
     )
-    await forEachAtOnce(old, REQUESTS_MAX, ({ key }) => store.delete(key, signal))
+    const borrowers = old.length > 0 ? await findBorrowers(options) : []
+    if (borrowers.length > 0)
+      throw new MeshError('Precondition', `no orphan is deleted while objects are copied into ${borrowers.join(', ')}`)
+    await forEachAtOnce(old, REQUESTS_MAX, ({ key }) => deleteObject(options, key))
     counts.orphans += orphans.length
     counts.orphanBytes += orphans.reduce((sum, { bytes }) => sum + bytes, 0)
     counts.deletedOrphans += old.length
@@ -74,14 +85,15 @@ async function checkOrphans(
   return counts
 }
 
-/** Rejects unless the store works, the object is missing or damaged, and the members that answer cannot replace it. */
+/** Rejects unless the store is the cluster's and works, the object is missing or damaged, and the members that answer cannot replace it. */
 export async function confirmLoss(options: CheckOptions, key: string): Promise<void> {
-  const { machine, uniqueName, verifier } = options
-  const segment = machine.bucket.segment(segmentNameIn(key) ?? '')
-  if (!isOffloaded(segment) || segment.object.key !== key)
-    throw new MeshError('NotFound', `no segment has the object ${key}`)
+  const { claims, machine, uniqueName, verdicts, verifier } = options
+  const segment = machine.bucket.segmentOf(key)
+  if (segment === undefined) throw new MeshError('NotFound', `no segment has the object ${key}`)
+  await claims.confirmOwner()
   await testAccess(options, machine.bucket.current!, uniqueName())
   const error = await verifier.verify(segment, 'full')
+  await verdicts.record()
   if (error === undefined) throw new MeshError('Precondition', `the object ${key} is intact`)
   if (!error.isDamage) throw error
   if (Array.isArray(await encodeObject(options, segment).catch(asBucketError)))

@@ -1,13 +1,17 @@
 /** What the parts of node/bucket/ share. */
 import type { Clock } from '../../raft/index.ts'
+import { pause } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Machine, NodeCommand } from '../machine/index.ts'
-import type { ObjectStore } from './store.ts'
+import type { ListedObject, ObjectStore } from './store.ts'
+
+const RESEND_MS = 1_000
+const POLL_MS = 20
 
 export interface BucketContext {
   readonly clock: Clock
   readonly logger: Logger
-  readonly machine: Pick<Machine, 'bucket' | 'timeMs'>
+  readonly machine: Pick<Machine, 'bucket' | 'timeMs' | 'lastTerms'>
   /** The store of the bucket with this name, by default the cluster's. Throws BucketError if there is none. */
   readonly store: (name?: string) => ObjectStore
   /** Returns letters and digits that no other node or cluster will ever choose. */
@@ -17,6 +21,35 @@ export interface BucketContext {
   /** Aborted when the node stops. */
   readonly signal: AbortSignal
   readonly onFatal: (error: unknown) => void
+}
+
+/** Proposes the command again and again, until `isDone` holds or the deadline has passed. */
+export async function proposeUntil(
+  { clock, propose, signal }: BucketContext,
+  command: NodeCommand,
+  isDone: () => boolean,
+  deadlineMs: number,
+): Promise<void> {
+  for (
+    let resendMs = clock.now();
+    !signal.aborted && clock.now() < deadlineMs && !isDone();
+    await pause(clock, POLL_MS, signal)
+  ) {
+    if (clock.now() < resendMs) continue
+    resendMs = clock.now() + RESEND_MS
+    propose(command)
+  }
+}
+
+/** Returns all objects with this prefix. Only for prefixes that few objects have. */
+export async function listAll(
+  { signal, store }: BucketContext,
+  bucket: string,
+  prefix: string,
+): Promise<ListedObject[]> {
+  const objects: ListedObject[] = []
+  for await (const page of store(bucket).list(prefix, signal)) objects.push(...page)
+  return objects.filter(({ key }) => key.startsWith(prefix))
 }
 
 /** Visits the items in their order, `most` at a time. After a failure it begins no further visit. */

@@ -26,5 +26,6 @@ export function countedStore(store: ObjectStore, counts: StoreCounts, onError: (
     copy: (...request) => counted(store.copy(...request)),
     delete: (...request) => counted(store.delete(...request)),
     list: (...request) => store.list(...request),
+    endpoint: () => store.endpoint?.(),
   }
 }

@@ -2,10 +2,13 @@
  * Deletes objects: the due keys of the replicated deletion list, and this node's own failed uploads.
  * A key never leaves that list for a segment, so even a node with an old state deletes no live object.
  */
-import { DELETED_KEYS_MAX } from '../machine/index.ts'
+import { COMMAND_KEYS_MAX, isOffloaded, segmentNameIn } from '../machine/index.ts'
+import type { Claims } from './claims/claims.ts'
+import type { Notices } from './claims/notices.ts'
 import { type BucketContext, forEachAtOnce } from './context.ts'
 import { Failures } from './failures.ts'
-import { asBucketError } from './store.ts'
+import { asBucketError, BucketError } from './store.ts'
+import { verifyObject } from './verify-object.ts'
 
 const REQUESTS_MAX = 8
 /** The leader deletes. Other members do so only if a key is overdue by this much, since the leader may lack access. */
@@ -13,7 +16,15 @@ export const OVERDUE_MS = 60_000
 /** Further failed uploads are forgotten. If they have left objects, `meshmq bucket check` finds those as orphans. */
 const DISCARDED_MAX = 1_024
 
-export interface DeleterOptions extends BucketContext {
+/** The name under which a failure to read the claims or the notices is recorded. */
+const PERMISSION = ''
+
+export interface DeletionOptions extends BucketContext {
+  readonly claims: Claims
+  readonly notices: Notices
+}
+
+export interface DeleterOptions extends DeletionOptions {
   /** The present machine time. Undefined unless this node leads. */
   readonly leaderTimeMs: () => number | undefined
 }
@@ -33,27 +44,38 @@ export class Deleter {
   }
 
   async check(): Promise<void> {
-    const { leaderTimeMs, machine, propose } = this.#options
-    const [{ deletions }, nowMs] = [machine.bucket.current!, leaderTimeMs() ?? machine.timeMs - OVERDUE_MS]
-    this.failures.keep((key) => this.#discarded.has(key) || deletions.has(key))
-    const due: string[] = []
-    for (const { key, dueMs } of deletions.values()) {
-      if (dueMs > nowMs || due.length === DELETED_KEYS_MAX) break
+    const { claims, machine, notices, propose } = this.#options
+    const { deletions } = machine.bucket.current!
+    this.failures.keep((key) => key === PERMISSION || this.#discarded.has(key) || deletions.has(key))
+    for (const key of this.#discarded) if (!machine.bucket.current!.owns(key)) this.#discarded.delete(key)
+    const discarded = [...this.#discarded].filter((key) => this.failures.mayTry(key))
+    const isIdle = this.#due().length + discarded.length === 0 || !claims.isOwner || notices.borrowers.length > 0
+    if (!isIdle && !this.failures.mayTry(PERMISSION)) return
+    const borrowers = isIdle ? undefined : await findBorrowers(this.#options).catch(asBucketError)
+    if (borrowers instanceof BucketError) return this.failures.add(PERMISSION, borrowers)
+    this.failures.keep((key) => key !== PERMISSION)
+    if (borrowers?.length !== 0) return
+    const keys = await this.#delete(this.#due())
+    if (keys.length > 0) propose({ type: 'objectsDeleted', keys })
+    for (const key of await this.#delete(discarded)) this.#discarded.delete(key)
+  }
+
+  #due(): string[] {
+    const { leaderTimeMs, machine } = this.#options
+    const [due, nowMs] = [[] as string[], leaderTimeMs() ?? machine.timeMs - OVERDUE_MS]
+    for (const { key, dueMs } of machine.bucket.current!.deletions.values()) {
+      if (dueMs > nowMs || due.length === COMMAND_KEYS_MAX) break
       if (this.failures.mayTry(key)) due.push(key)
     }
-    const keys = await this.#delete(due)
-    if (keys.length > 0) propose({ type: 'objectsDeleted', keys })
-    const discarded = [...this.#discarded].filter((key) => this.failures.mayTry(key))
-    for (const key of await this.#delete(discarded)) this.#discarded.delete(key)
+    return due
   }
 
   /** Returns the keys that are gone. */
   async #delete(keys: readonly string[]): Promise<string[]> {
-    const { signal, store } = this.#options
     const deleted: string[] = []
     await forEachAtOnce(keys, REQUESTS_MAX, async (key) => {
       try {
-        await store().delete(key, signal)
+        await deleteObject(this.#options, key)
         deleted.push(key)
       } catch (error) {
         this.failures.add(key, asBucketError(error))
@@ -61,4 +83,30 @@ export class Deleter {
     })
     return deleted
   }
+}
+
+/**
+ * Call it right before deletions, and delete nothing unless the result is empty. Rejects with BucketError unless the
+ * folder belongs to this cluster alone.
+ */
+export async function findBorrowers({ claims, notices }: DeletionOptions): Promise<readonly string[]> {
+  await claims.confirmOwner()
+  return await notices.list()
+}
+
+/**
+ * Rejects with BucketError if the object's segment has another object that this store lacks. That one may have been
+ * uploaded to another store, and the object to be deleted may then be the only copy here.
+ */
+export async function deleteObject(context: BucketContext, key: string): Promise<void> {
+  const { machine, signal, store } = context
+  const successor = machine.bucket.segment(segmentNameIn(key) ?? '')
+  if (isOffloaded(successor) && !successor.object.isLost) {
+    await verifyObject(context, successor, 'ends').catch((error: unknown) => {
+      const { message } = asBucketError(error)
+      throw new BucketError(`${key} is not deleted, since its replacement cannot be read: ${message}`)
+    })
+  }
+  if (!machine.bucket.current!.owns(key)) throw new BucketError('the cluster has moved to another folder')
+  await store().delete(key, signal)
 }

@@ -1,12 +1,15 @@
 /**
  * Removes the local files of offloaded segments, the oldest first, while they exceed `bucket.localBytes` or the disk is
- * full. The file may be the last good copy, so this node verifies the object right before.
+ * full. The file may be the last good copy, so this node reads the whole object right before.
  */
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES } from '../machine/index.ts'
 import type { StreamSegments } from '../streams/segments.ts'
+import type { Claims } from './claims/claims.ts'
 import { type BucketContext, forEachAtOnce } from './context.ts'
 import { Failures } from './failures.ts'
+import { asBucketError } from './store.ts'
+import type { Verdicts } from './verdicts.ts'
 import type { Verifier } from './verifier.ts'
 
 const LOCAL_BYTES = 10 * 1024 ** 3
@@ -20,6 +23,8 @@ const CHECKPOINT_MS = 5_000
 export interface EvictorOptions extends BucketContext {
   readonly localBytes: number | undefined
   readonly segments: Pick<StreamSegments, 'pages' | 'evictable' | 'knowsLocalCopies'>
+  readonly claims: Pick<Claims, 'confirmStore'>
+  readonly verdicts: Verdicts
   readonly verifier: Verifier
   readonly isDiskFull: () => boolean
   readonly makeCheckpoint: () => void
@@ -38,20 +43,22 @@ export class Evictor {
   }
 
   async check(): Promise<void> {
-    const { clock, isDiskFull, localBytes = LOCAL_BYTES, makeCheckpoint, segments } = this.#options
+    const { claims, clock, isDiskFull, localBytes = LOCAL_BYTES, makeCheckpoint, segments } = this.#options
     if (!segments.knowsLocalCopies) return
     const copies = await this.#localCopies()
     this.localBytes = copies.reduce((sum, { pages }) => sum + pages * PAGE_BYTES, 0)
     const isFull = isDiskFull() || segments.pages.isOutOfSpace
     const excess = Math.max(this.localBytes - localBytes, isFull ? FULL_DISK_BYTES : 0)
     this.failures.keep((name) => excess > 0 && segments.pages.has(name))
-    const chosen = excess > 0 ? this.#choose(copies, excess) : []
+    const chosen = excess > 0 ? this.#choose(copies, excess, isFull) : []
     if (chosen.length === 0) return
     const { allowed, needsCheckpoint } = segments.evictable(chosen, isFull)
     if (needsCheckpoint && clock.now() - this.#checkpointMs >= CHECKPOINT_MS) {
       this.#checkpointMs = clock.now()
       makeCheckpoint()
     }
+    // The claims report the problem of a store that is not the cluster's.
+    if (allowed.length === 0 || (await claims.confirmStore().catch(asBucketError))) return
     await forEachAtOnce(allowed, REQUESTS_MAX, (segment) => this.#evict(segment))
   }
 
@@ -65,12 +72,15 @@ export class Evictor {
     return copies
   }
 
-  #choose(copies: OffloadedSegment[], excess: number): OffloadedSegment[] {
+  #choose(copies: OffloadedSegment[], excess: number, isDiskFull: boolean): OffloadedSegment[] {
+    const { machine, verdicts } = this.#options
     const chosen: OffloadedSegment[] = []
     let left = excess
     for (const segment of copies.sort((a, b) => a.lastMs - b.lastMs || a.first - b.first)) {
       if (left <= 0 || chosen.length === FILES_PER_CHECK) break
-      if (this.#options.verifier.isDamaged(segment) || !this.failures.mayTry(segment.name)) continue
+      if (verdicts.isFaulty(segment) || !this.failures.mayTry(segment.name)) continue
+      // Another cluster may delete a borrowed object.
+      if (!isDiskFull && machine.bucket.current!.isBorrowed(segment.object)) continue
       chosen.push(segment)
       left -= segment.pages * PAGE_BYTES
     }
@@ -78,10 +88,13 @@ export class Evictor {
   }
 
   async #evict(segment: OffloadedSegment): Promise<void> {
-    const { segments, verifier } = this.#options
-    const error = await verifier.verify(segment, segment.object.isLost ? 'full' : 'ends')
-    if (error !== undefined && !error.isDamage) return this.failures.add(segment.name, error)
-    if (verifier.isDamaged(segment) || verifier.current(segment) === undefined) return
+    const { machine, segments, verdicts, verifier } = this.#options
+    const { name: bucket } = machine.bucket.current!
+    const error = await verifier.verify(segment, 'checksums')
+    if (error !== undefined) return error.isDamage ? undefined : this.failures.add(segment.name, error)
+    const isPresent =
+      machine.bucket.segmentOf(segment.object.key) !== undefined && machine.bucket.current!.name === bucket
+    if (!isPresent || verdicts.isFaulty(segment)) return
     await segments.pages.remove(segment.name)
     this.localBytes -= segment.pages * PAGE_BYTES
   }

@@ -48,12 +48,12 @@ export class BucketMembers {
    * Rejects with BucketError unless a majority of the members reach the same store as this node. A node with a wrong
    * endpoint finds every object missing. If it replaced them, the leader would delete the intact ones.
    */
-  async confirmStore(): Promise<void> {
+  async confirmAgreement(): Promise<void> {
     const { machine, others, own } = this.#options
     const members = others().length + 1
     const problems = await this.#testAll(bucketUrlOf(machine.bucket.current!))
     if (!problems.has(own) && problems.size < members / 2) return
-    const what = 'this node replaces no object until a majority of the members reach its store'
+    const what = 'this node replaces no object and claims no folder until a majority of the members reach its store'
     throw new BucketError(`${what}: ${[...problems.values()].join('; ')}`)
   }
 

@@ -142,14 +142,19 @@ export class ObjectTable {
     return readPage(this.#bytes.subarray(rowAt(block) + ROW_HEAD_BYTES, rowAt(block + 1)))
   }
 
+  /** Throws BucketError unless the block has the bytes that were uploaded. */
+  check(block: number, stored: Uint8Array): void {
+    const at = rowAt(block)
+    if (stored.length < this.#view.getUint32(at, true))
+      throw damaged(this.#segment, `it is truncated in or before block ${block}`)
+    if (crc32(stored) !== this.#view.getUint32(at + 4, true)) throw damaged(this.#segment, `block ${block} is invalid`)
+  }
+
   /** Returns the verified pages of a block. Throws BucketError if the block is damaged. */
   decode(block: number, stored: Uint8Array): Uint8Array {
-    const [segment, at] = [this.#segment, rowAt(block)]
-    if (stored.length < this.#view.getUint32(at, true))
-      throw damaged(segment, `it is truncated in or before block ${block}`)
-    const count = pagesInBlock(segment, block)
-    const isIntact = crc32(stored) === this.#view.getUint32(at + 4, true)
-    const pages = isIntact && (this.#bytes[at + 8] === Codec.none ? stored : decompressed(stored, count * PAGE_BYTES))
+    this.check(block, stored)
+    const [segment, count] = [this.#segment, pagesInBlock(this.#segment, block)]
+    const pages = this.#bytes[rowAt(block) + 8] === Codec.none ? stored : decompressed(stored, count * PAGE_BYTES)
     if (pages && !checkPages(segment.name, block * BLOCK_PAGES, count, pages).includes(false)) return pages
     throw damaged(segment, `block ${block} is invalid`)
   }

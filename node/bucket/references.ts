@@ -5,10 +5,10 @@ import { isOffloaded, type OffloadedSegment } from '../machine/index.ts'
 import type { RemotePages } from '../streams/remote-pages.ts'
 import type { BucketContext } from './context.ts'
 import { asBucketError } from './store.ts'
-import type { Verifier } from './verifier.ts'
+import type { Verdicts } from './verdicts.ts'
 
 export interface ReferencesOptions extends BucketContext {
-  readonly verifier: Pick<Verifier, 'isDamaged'>
+  readonly verdicts: Pick<Verdicts, 'isFaulty'>
   readonly reader: Pick<RemotePages, 'read'>
 }
 
@@ -56,10 +56,10 @@ export class ObjectReferences {
   }
 
   #isKnownFaulty(segment: OffloadedSegment): boolean {
-    const { machine, verifier } = this.#options
+    const { machine, verdicts } = this.#options
     // The backup's row is from a checkpoint, so the present row may have a newer verdict.
     const present = machine.bucket.segment(segment.name)
     const rows = isOffloaded(present) && present.object.key === segment.object.key ? [segment, present] : [segment]
-    return verifier.isDamaged(segment) || rows.some(({ object }) => object.isLost)
+    return verdicts.isFaulty(segment) || rows.some(({ object }) => object.isLost)
   }
 }

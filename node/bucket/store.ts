@@ -1,4 +1,4 @@
-/** The five calls that a node makes to an object store. s3/client.ts implements them, and so does the simulator. */
+/** The calls that a node makes to an object store. s3/client.ts implements them, and so does the simulator. */
 
 /** Every call rejects with BucketError, also when its signal is aborted. */
 export interface ObjectStore {
@@ -10,6 +10,8 @@ export interface ObjectStore {
   delete(key: string, signal: AbortSignal): Promise<void>
   /** Yields the objects whose keys have this prefix, page by page. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>
+  /** The URL of the store, for error messages. It has no credentials. */
+  endpoint?(): string | undefined
 }
 
 export interface ListedObject {

@@ -1,21 +1,20 @@
 /** Gives one segment a new object: writes it under a new key, reads it back, and only then proposes `offloaded`. */
 import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
-import { pause } from '../base/clock.ts'
-import { isOffloaded, type NodeCommand, type StreamSegment } from '../machine/index.ts'
+import { isOffloaded, type OffloadedSegment, type StreamSegment } from '../machine/index.ts'
 import type { PageStore } from '../streams/page-store.ts'
-import type { BucketContext } from './context.ts'
+import type { Claims } from './claims/claims.ts'
+import { type BucketContext, proposeUntil } from './context.ts'
 import { BLOCK_PAGES, blocksOf, ObjectWriter, pagesInBlock } from './object-format.ts'
-import { asBucketError, BucketError } from './store.ts'
-import { verifyObject } from './verifier.ts'
+import { asBucketError, BucketError, type ObjectStore } from './store.ts'
+import { verifyObject } from './verify-object.ts'
 
 /** An object is not proposed later than this after its upload began. So an older orphan can never become live. */
 export const UPLOAD_MS_MAX = 1_800_000
-const RESEND_MS = 1_000
-const POLL_MS = 20
 
 export interface UploadOptions extends BucketContext {
   readonly pages: Pick<PageStore, 'read'>
+  readonly claims: Claims
   /** Takes the key of a failed upload that was never proposed, so that nothing can refer to it. */
   readonly discard: (key: string) => void
 }
@@ -37,42 +36,59 @@ export async function encodeObject(
   return writer.finish()
 }
 
-/** With `copy`, the store copies the segment's present object. Rejects with BucketError. */
-export async function upload(options: UploadOptions, segment: StreamSegment, how: 'write' | 'copy'): Promise<void> {
-  const { clock, machine, signal, uniqueName } = options
+/** Writes the parts that `encodeObject` has returned, and empties their array. Rejects with BucketError. */
+export function upload(options: UploadOptions, segment: StreamSegment, parts: Uint8Array[]): Promise<void> {
+  return giveObject(options, segment, lengthOfParts(parts), (store, key) =>
+    store.put(key, parts.splice(0), options.signal),
+  )
+}
+
+/**
+ * Lets the store copy a borrowed object into the cluster's folder. An object whose loss was accepted gets its new key
+ * even if it is damaged or missing, so that the cluster no longer depends on the other folder. Rejects with BucketError.
+ */
+export function copyObject(options: UploadOptions, segment: OffloadedSegment): Promise<void> {
+  const { key: from, bytes, isLost } = segment.object
+  return giveObject(options, segment, bytes, (store, key) => store.copy(from, key, options.signal), isLost)
+}
+
+async function giveObject(
+  options: UploadOptions,
+  segment: StreamSegment,
+  bytes: number,
+  write: (store: ObjectStore, key: string) => Promise<void>,
+  mayBeLost = false,
+): Promise<void> {
+  const { claims, clock, machine, uniqueName } = options
   const { name: bucket, path } = machine.bucket.current!
-  const [key, store, deadlineMs] = [
-    `${path}${segment.name}.${uniqueName()}`,
-    options.store(bucket),
-    clock.now() + UPLOAD_MS_MAX,
-  ]
-  const parts = how === 'write' ? await encodeObject(options, segment) : undefined
-  const bytes = parts === undefined ? segment.object!.bytes : lengthOfParts(parts)
+  const [key, deadlineMs] = [`${path}${segment.name}.${uniqueName()}`, clock.now() + UPLOAD_MS_MAX]
+  let isLost = false as boolean
   try {
-    await (parts === undefined ? store.copy(segment.object!.key, key, signal) : store.put(key, parts.splice(0), signal))
-    await verifyObject(options, { ...segment, object: { key, bytes, isLost: false } }, 'full')
+    await write(options.store(bucket), key)
+      .then(() => verifyObject(options, { ...segment, object: { key, bytes, isLost } }, 'full'))
+      .catch((error: unknown) => {
+        if (!mayBeLost || !asBucketError(error).isDamage) throw error
+        isLost = true
+      })
+    await claims.confirmStore()
   } catch (error) {
     options.discard(key)
     throw asBucketError(error)
   }
   const former = isOffloaded(segment) && { formerKey: segment.object.key }
-  await commit(options, segment, { type: 'offloaded', bucket, key, pages: segment.pages, bytes, ...former }, deadlineMs)
-}
-
-/** Proposes the command until the state has accepted or refused its object. */
-async function commit(
-  { clock, machine, propose, signal }: UploadOptions,
-  { name }: StreamSegment,
-  command: Extract<NodeCommand, { type: 'offloaded' }>,
-  deadlineMs: number,
-): Promise<void> {
-  const { bucket, key } = command
-  for (let resendMs = clock.now(); !signal.aborted && clock.now() < deadlineMs; await pause(clock, POLL_MS, signal)) {
-    const current = machine.bucket.current!
-    if (current.name !== bucket || !key.startsWith(current.path)) return
-    if (current.deletions.has(key) || machine.bucket.segment(name)?.object?.key === key) return
-    if (clock.now() < resendMs) continue
-    resendMs = clock.now() + RESEND_MS
-    propose(command)
+  const command = {
+    type: 'offloaded',
+    bucket,
+    key,
+    pages: segment.pages,
+    bytes,
+    ...former,
+    isLost,
+  } as const
+  const isDecided = () => {
+    const [current, object] = [machine.bucket.current!, machine.bucket.segment(segment.name)?.object]
+    const isObsolete = current.name !== bucket || !current.owns(key) || (isLost && !object?.isLost)
+    return isObsolete || current.deletions.has(key) || object?.key === key
   }
+  await proposeUntil(options, command, isDecided, deadlineMs)
 }

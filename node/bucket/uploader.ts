@@ -1,17 +1,18 @@
 /**
  * Decides which segments this node uploads: closed segments without an object, those with a borrowed object, and those
- * whose object it has found damaged.
+ * whose object is damaged.
  *
  * The members are ranked for each segment, with the leader last. The first one uploads at once, and each further one
  * after a delay. So a member without access to the bucket blocks nothing. Two uploads of one segment are harmless.
  */
 import { crc32 } from '../base/checksum.ts'
 import { inSlices } from '../base/time-slice.ts'
-import { isOffloaded, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
+import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import { Failures } from './failures.ts'
 import type { BucketMembers } from './members.ts'
 import { asBucketError } from './store.ts'
-import { type UploadOptions, upload } from './upload.ts'
+import { copyObject, encodeObject, type UploadOptions, upload } from './upload.ts'
+import type { Verdicts } from './verdicts.ts'
 import type { Verifier } from './verifier.ts'
 
 /** Every checkpoint has a row for each object, live or to be deleted. With this many of either kind, uploads stop. */
@@ -30,13 +31,16 @@ export interface UploaderOptions extends UploadOptions {
   readonly isLocal: (segment: StreamSegment) => boolean
   /** Whether this node's last test of the bucket has succeeded. */
   readonly hasAccess: () => boolean
-  readonly members: Pick<BucketMembers, 'confirmStore'>
+  readonly members: Pick<BucketMembers, 'confirmAgreement'>
+  readonly verdicts: Verdicts
   readonly verifier: Verifier
 }
 
 export class Uploader {
   readonly failures: Failures
   readonly #options: UploaderOptions
+  /** The damaged objects of which no member has a copy. They have their own alarm, and are no failure of the store. */
+  readonly #irreparable: Failures
   /** When this node first saw each row as the last of its partition, and as ready for an upload. A seal makes a new row. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
@@ -48,6 +52,7 @@ export class Uploader {
   constructor(options: UploaderOptions) {
     this.#options = options
     this.failures = new Failures(options, 'a segment cannot be uploaded to the bucket')
+    this.#irreparable = new Failures(options, 'a damaged object cannot be replaced')
   }
 
   get isAtLimit(): boolean {
@@ -57,19 +62,27 @@ export class Uploader {
 
   /** Plans the uploads anew, and begins the first ones. */
   async check(): Promise<void> {
-    const { clock, isLocal, own, verifier } = this.#options
+    const { clock, isLocal, machine, own, verdicts } = this.#options
     const followers = this.#options.followers()
-    const damaged = verifier.damaged().filter((segment) => !segment.object.isLost || isLocal(segment))
-    const pending = new Set(damaged.map(({ name }) => name))
-    const [assigned, overdue]: [StreamSegment[], StreamSegment[]] = [[], []]
-    await inSlices(clock, this.#due(), (segment) => {
+    const pending = new Set<string>()
+    const [assigned, overdue, damaged]: [StreamSegment[], StreamSegment[], StreamSegment[]] = [[], [], []]
+    const plan = (segment: StreamSegment, first: StreamSegment[]) => {
       const position = followers.indexOf(own)
       const rank = position < 0 ? followers.length : (position + crc32(Buffer.from(segment.name))) % followers.length
       pending.add(segment.name)
-      if (rank === 0) assigned.push(segment)
+      if (rank === 0) first.push(segment)
       else if (this.#ageIn(this.#dueSince, segment) >= rank * TAKEOVER_MS) overdue.push(segment)
+    }
+    await inSlices(clock, this.#due(), (segment) => plan(segment, assigned))
+    await inSlices(clock, verdicts.faultyKeys(), (key) => {
+      const segment = machine.bucket.segmentOf(key)
+      if (segment === undefined || (segment.object.isLost && !isLocal(segment))) return
+      if (segment.object.isDamaged) return plan(segment, damaged)
+      // No other member knows of the damage, or none may have a copy.
+      pending.add(segment.name)
+      damaged.push(segment)
     })
-    this.failures.keep((name) => pending.has(name))
+    for (const failures of [this.failures, this.#irreparable]) failures.keep((name) => pending.has(name))
     // A member that is only slow works from its oldest segment on, so the others begin with its newest.
     this.#queue = [...overdue.reverse(), ...assigned, ...damaged]
     this.#beginNext()
@@ -99,13 +112,15 @@ export class Uploader {
   }
 
   #beginNext(): void {
-    const { hasAccess, isLocal, machine, onFatal, signal } = this.#options
-    while (this.#queue.length > 0 && this.#running.size < RUNNING_MAX && hasAccess() && !signal.aborted) {
+    const { claims, hasAccess, isLocal, machine, onFatal, signal } = this.#options
+    if (!hasAccess() || !claims.isOwner || signal.aborted) return
+    while (this.#queue.length > 0 && this.#running.size < RUNNING_MAX) {
       const segment = this.#queue.at(-1)!
       const [{ name }, bytes] = [segment, segment.pages * PAGE_BYTES]
       if (this.#running.size > 0 && this.#runningBytes + bytes > RUNNING_BYTES_MAX) return
       this.#queue.pop()
       if (machine.bucket.segment(name) !== segment || this.#running.has(name) || !this.failures.mayTry(name)) continue
+      if (segment.object?.isLost !== true && !this.#irreparable.mayTry(name)) continue
       if (segment.object === undefined && (this.isAtLimit || !isLocal(segment))) continue
       this.#running.add(name)
       this.#runningBytes += bytes
@@ -121,20 +136,31 @@ export class Uploader {
   }
 
   async #run(segment: StreamSegment): Promise<void> {
-    const { members, verifier } = this.#options
-    if (!isOffloaded(segment)) return await upload(this.#options, segment, 'write')
-    if (verifier.isDamaged(segment)) {
-      // The store may have been wrong, or an operator may have put the object back.
-      const error = await verifier.verify(segment, 'full')
-      if (error === undefined) return
-      if (!error.isDamage) throw error
-      await members.confirmStore()
-      await upload(this.#options, segment, 'write')
-    } else if (this.#options.machine.bucket.current!.isBorrowed(segment.object)) {
-      await upload(this.#options, segment, 'copy').catch(async (error: unknown) => {
-        if (asBucketError(error).isDamage) await verifier.verify(segment, 'full')
-        throw error
-      })
-    }
+    const options = this.#options
+    if (!isOffloaded(segment)) return await upload(options, segment, await encodeObject(options, segment))
+    if (options.verdicts.isFaulty(segment)) return await this.#repair(segment)
+    if (!options.machine.bucket.current!.isBorrowed(segment.object)) return
+    await copyObject(options, segment).catch(async (error: unknown) => {
+      if (asBucketError(error).isDamage) await options.verifier.verify(segment, 'full')
+      throw error
+    })
+  }
+
+  async #repair(segment: OffloadedSegment): Promise<void> {
+    const options = this.#options
+    const { claims, machine, members, verdicts, verifier } = options
+    // The store may have been wrong, or an operator may have put the object back.
+    const error = await verifier.verify(segment, 'full')
+    if (error === undefined) return await verdicts.record()
+    if (!error.isDamage) throw error
+    const parts = await encodeObject(options, segment).catch(asBucketError)
+    if (Array.isArray(parts)) {
+      await claims.confirmOwner()
+      await members.confirmAgreement()
+      await upload(options, segment, parts)
+    } else if (segment.object.isLost && machine.bucket.current!.isBorrowed(segment.object))
+      await copyObject(options, segment)
+    else if (segment.object.isLost) throw parts
+    else this.#irreparable.add(segment.name, parts)
   }
 }

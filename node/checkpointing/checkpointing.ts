@@ -350,7 +350,7 @@ class StagedReader {
     const restored = this.#reader.finish()
     return {
       references: restored.references(),
-      bucket: restored.bucketName,
+      bucket: restored.bucket,
       restore: (mark: SnapshotMark) => this.#restore(mark, restored),
     }
   }

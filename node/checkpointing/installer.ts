@@ -13,6 +13,7 @@
 
 import type { InstallOffer, LogIndex, SnapshotMark } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
+import type { BucketIdentity } from '../machine/index.ts'
 import { CheckpointFormatError } from '../machine/index.ts'
 import type { CheckpointWriter } from '../storage/store/checkpoints.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
@@ -29,8 +30,8 @@ const RETRY_MS = 1_000
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
   readonly references: References
-  /** The name of the bucket with the state's offloaded segments. */
-  readonly bucket?: string
+  /** The bucket with the state's offloaded segments. */
+  readonly bucket?: BucketIdentity
   /** Replaces the machine's state with this one. */
   restore(mark: SnapshotMark): void
 }

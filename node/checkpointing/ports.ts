@@ -1,7 +1,8 @@
 /** What checkpointing needs from the rest of a node. */
+
 import type { Clock, InstallOffer, LogIndex } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { StreamSegment } from '../machine/index.ts'
+import type { BucketIdentity, StreamSegment } from '../machine/index.ts'
 import type { FetchAnswer, PagesQuery } from '../peers/fetch-codec.ts'
 import type { GroupLog } from '../storage/group/group-log.ts'
 import type { LiveEntries } from '../storage/group/held-entries.ts'
@@ -37,7 +38,7 @@ export interface SegmentKeeper {
    * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, the files
    * of other segments are removed, and those whose objects are intact in `bucket`.
    */
-  stage(segments: readonly StreamSegment[], index: LogIndex, bucket?: string): Promise<void>
+  stage(segments: readonly StreamSegment[], index: LogIndex, bucket?: BucketIdentity): Promise<void>
   /**
    * Fetches the missing pages of these stream segments from peers. Resolves with false if pages are still missing
    * that a member may yet send.

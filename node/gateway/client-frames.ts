@@ -145,9 +145,12 @@ function readCursor(value: unknown): StreamCursor {
 }
 
 function readTask(value: unknown): BucketTask {
-  const { kind, url, key, deleteOrphans, full } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { kind, url, key, deleteOrphans, full, claims, acceptMissing } = (value ?? {}) as Readonly<
+    Record<string, unknown>
+  >
   if (kind === 'check') return { kind, deleteOrphans: deleteOrphans === true, full: full === true }
-  if (kind === 'testAccess' && typeof url === 'string') return { kind, url }
+  if (kind === 'testAccess' && typeof url === 'string')
+    return { kind, url, claims: claims === true, acceptMissing: acceptMissing === true }
   if (kind === 'confirmLoss' && typeof key === 'string') return { kind, key }
   throw new MeshError('Protocol', 'the query has no valid task')
 }

@@ -155,6 +155,7 @@ export class Machine {
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
     if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
+    if (state.rules.hasClaims && !previous.hasClaims) state.bucket.borrowLostObjects()
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder
@@ -308,6 +309,7 @@ export class Machine {
     state.maySeal = true
     state.boots.clear()
     state.endpoints.clear()
+    state.bucket.continueRelease(Number.POSITIVE_INFINITY)
     state.bucket.leaveFolder()
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId

@@ -6,7 +6,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { atMostEvery, within } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { OffloadedSegment } from '../machine/index.ts'
+import type { BucketIdentity, OffloadedSegment } from '../machine/index.ts'
 import type { PageStore } from './page-store.ts'
 
 /** How long an install waits for the bucket. The evictions continue after that. */
@@ -20,13 +20,13 @@ export interface InstallEvictorOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly pages: Pick<PageStore, 'has' | 'remove'>
-  /** Resolves with undefined if the segment's object is intact. */
-  readonly verifyObject: (bucket: string, segment: OffloadedSegment) => Promise<Error | undefined>
+  /** Resolves with undefined if the node's store is the cluster's, and the segment's object is intact there. */
+  readonly verifyObject: (bucket: BucketIdentity, segment: OffloadedSegment) => Promise<Error | undefined>
   readonly onFatal: (error: unknown) => void
 }
 
 export interface Eviction {
-  readonly bucket: string
+  readonly bucket: BucketIdentity
   readonly segments: readonly OffloadedSegment[]
   /** Asked again after the verification, since the install may have ended meanwhile. */
   readonly mayRemove: (name: string) => boolean

@@ -19,6 +19,7 @@ import { PIN_MS } from '../checkpointing/install-source.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
 import type { SegmentKeeper } from '../checkpointing/ports.ts'
 import {
+  type BucketIdentity,
   isOffloaded,
   isSegmentName,
   type Machine,
@@ -76,7 +77,7 @@ interface StagedCheckpoint {
   /** The segments to copy. */
   readonly segments: readonly StreamSegment[]
   readonly offloaded: readonly OffloadedSegment[]
-  readonly bucket: string
+  readonly bucket: BucketIdentity | undefined
 }
 
 export class StreamSegments implements SealWriter, SegmentKeeper {
@@ -296,7 +297,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { isWritten: () => isSealed() && isRewritten(), release: () => void this.#held.delete(segments) }
   }
 
-  async stage(all: readonly StreamSegment[], index: LogIndex, bucket = ''): Promise<void> {
+  async stage(all: readonly StreamSegment[], index: LogIndex, bucket?: BucketIdentity): Promise<void> {
     const [segments, offloaded] = [withoutObjects(all), all.filter(isOffloaded)]
     const copies = offloaded.filter(({ name }) => this.pages.has(name) || this.#stagedObjects.has(name))
     this.#staged = { index, segments, offloaded, bucket }
@@ -458,7 +459,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     const isInUse = (name: string) =>
       [[...this.#options.backedUp()], ...this.#held].some((segments) => segments.some((each) => each.name === name))
     const mayRemove = (name: string) => this.#ahead === staged && !this.#stop.signal.aborted && !isInUse(name)
-    return this.#evictor.evict({ bucket: staged.bucket, segments: staged.offloaded, mayRemove })
+    const { bucket, offloaded: segments } = staged
+    return bucket === undefined ? Promise.resolve(false) : this.#evictor.evict({ bucket, segments, mayRemove })
   }
 
   /** Returns the machine's segments, and the replaced ones from which a replay would write them (invariant 5). */

@@ -51,7 +51,7 @@ describe('an evicted page is not declared lost', () => {
     const key = liveKeys()[1]!
     const accept = () => cluster.run(admin.acceptObjectLoss(key))
     await expect(accept()).rejects.toThrow('is intact')
-    store.fault = () => 'missing'
+    store.fault = ({ method }) => method !== 'list' && 'missing'
     await expect(accept()).rejects.toThrow('access-test')
     store.fault = (call) => call.key === key && 'down'
     await expect(accept()).rejects.toThrow('is down')
@@ -152,7 +152,7 @@ describe('an object that somebody has deleted', () => {
     const { cluster, store, uploaded, liveKeys } = await bucketCluster({ nodes: 1, localBytes: PLENTY })
     await cluster.append(7)
     await uploaded()
-    store.objects.clear()
+    for (const key of store.segmentKeys) store.objects.delete(key)
     await cluster.pass(FIRST_PASS_MS + 5_000, () => cluster.leader.core!.bucket.warnings().length > 0)
     expect(warningsOf(cluster.leader)).toContain('1 objects in the bucket are missing')
     await cluster.until(() => warningsOf(cluster.leader) === '')
@@ -176,7 +176,7 @@ describe('an object that somebody has deleted', () => {
     await restartWith(PLENTY, [keeper!])
     await cluster.append(7)
     await evicted(others)
-    store.objects.clear()
+    for (const key of store.segmentKeys) store.objects.delete(key)
     const { admin } = await cluster.connect(others)
     await expect(cluster.run(admin.acceptObjectLoss(liveKeys()[0]!))).rejects.toThrow('a member still has')
     await cluster.until(() => store.objects.has(liveKeys()[0]!))

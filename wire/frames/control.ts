@@ -14,6 +14,7 @@ import type {
 } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
+import type { FolderClaim } from '../model/management/bucket.ts'
 import type { UserMetadataChanges, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { Policy, PolicyName } from '../model/policies/policy.ts'
@@ -401,8 +402,15 @@ export type ControlCommand =
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
-  /** Sets the bucket for offloaded segments. Without `deleteAfterMs` the delay stays. Since machine version 6. */
-  | { readonly type: 'setBucket'; readonly url: string; readonly deleteAfterMs?: number | undefined }
+  /**
+   * Sets the bucket for offloaded segments. Without `deleteAfterMs` the delay stays. Since machine version 6, and with a
+   * claim since version 7.
+   */
+  | ({
+      readonly type: 'setBucket'
+      readonly url: string
+      readonly deleteAfterMs?: number | undefined
+    } & Partial<FolderClaim>)
   /** Lets readers skip the messages that the object with this key has lost. Since machine version 6. */
   | { readonly type: 'acceptObjectLoss'; readonly key: string }
   /** Adds the policy, or replaces the one with the same name. Since machine version 6. */

@@ -69,6 +69,10 @@ export class S3Client implements ObjectStore {
       token = page.token
     } while (token !== undefined)
   }
+
+  endpoint(): string {
+    return this.#sender.urlOf({ key: '' }).origin
+  }
 }
 
 function succeeded({ status, body }: HttpResponse): true | undefined {

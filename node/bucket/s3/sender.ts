@@ -106,8 +106,8 @@ export class Sender {
       return new URL(`${endpoint.replace(/\/$/, '')}/${bucket}${path}`)
     }
     const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
-    // Amazon's wildcard certificate does not match a bucket name with dots.
-    const url = bucket.includes('.') ? `https://${host}/${bucket}${path}` : `https://${bucket}.${host}${path}`
+    // Amazon's wildcard certificate does not match a bucket name with dots, and a host name has no underscores.
+    const url = /[._]/.test(bucket) ? `https://${host}/${bucket}${path}` : `https://${bucket}.${host}${path}`
     if (!URL.canParse(url)) throw new BucketError(`the bucket '${bucket}' has no valid host name`)
     return new URL(url)
   }

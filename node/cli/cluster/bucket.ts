@@ -1,15 +1,24 @@
 /** `meshmq bucket`: sets, shows and checks the bucket to which streams offload their segments. */
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
-import { type BucketCheck, DELETE_AFTER_MS } from '../../../wire/model/management/bucket.ts'
+import {
+  type BucketCheck,
+  type BucketFault,
+  DELETE_AFTER_MS,
+  type MissingObjects,
+} from '../../../wire/model/management/bucket.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { formatDuration, parseDuration } from '../io/duration.ts'
 import { example, hintWhile, printJson, printLine, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
 
+const REPAIR_ADVICE =
+  'those that a member still has are uploaded again; put the others back, or use meshmq bucket check --accept-loss'
+
 interface Flags extends SessionOptions {
   readonly json?: boolean
   readonly deleteAfter?: number
+  readonly acceptMissing?: boolean
   readonly deleteOrphans?: boolean
   readonly full?: boolean
   readonly acceptLoss?: string
@@ -19,13 +28,14 @@ export function addBucketCommands(program: Command): void {
   const bucket = program.command('bucket').description('manage the S3 bucket to which streams offload')
   const set = bucket
     .command('set')
-    .description('set the bucket, after each member has written, read and deleted a test object')
+    .description('set the bucket or change to its replica, after each member has tested its access')
     .argument('<url>', 's3://name/prefix')
     .option(
       '--delete-after <duration>',
       'how long the object of a removed segment stays (default: unchanged, or 3d)',
       parseDuration(DELETE_AFTER_MS.min, DELETE_AFTER_MS.max),
     )
+    .option('--accept-missing', "accept a bucket that has none of the cluster's objects")
     .addHelpText(
       'after',
       example(
@@ -33,11 +43,7 @@ export function addBucketCommands(program: Command): void {
         "Endpoint, region and credentials are options of 'meshmq start'.",
       ),
     )
-  addSessionOptions(set).action((url: string, options: Flags) =>
-    withClient(options, ({ admin }) =>
-      hintWhile('testing the bucket', admin.setBucket(url, { deleteAfterMs: options.deleteAfter })),
-    ),
-  )
+  addSessionOptions(set).action(setBucket)
   const status = bucket
     .command('status')
     .description("show what is offloaded, waiting and to be deleted, and each member's access")
@@ -63,17 +69,32 @@ export function addBucketCommands(program: Command): void {
   addSessionOptions(check).action(checkBucket)
 }
 
+async function setBucket(url: string, options: Flags): Promise<void> {
+  const { deleteAfter: deleteAfterMs, acceptMissing } = options
+  let missing: MissingObjects | undefined
+  const onMissing = (given: MissingObjects) => {
+    missing = given
+  }
+  await withClient(options, ({ admin }) =>
+    hintWhile('testing the bucket', admin.setBucket(url, { deleteAfterMs, acceptMissing, onMissing })),
+  )
+  if (missing === undefined) return
+  await printFaults(missing.faults)
+  await printLine(`the bucket is set, but lacks ${missing.count} objects: ${REPAIR_ADVICE}`)
+}
+
 async function showStatus(options: Flags): Promise<void> {
   const status = await withClient(options, ({ admin }) => admin.bucketStatus())
   if (options.json) return printJson(status ?? null)
   if (status === undefined) return printLine('no bucket')
-  const { objects, objectBytes, deletions, deletionBytes, borrowed, lost } = status
+  const { objects, objectBytes, deletions, deletionBytes, borrowed, borrowers, lost } = status
   const fields = {
     folder: status.folder,
     'delete after': formatDuration(status.deleteAfterMs),
     offloaded: `${approximateSize(status.offloadedBytes)}, stored as ${approximateSize(objectBytes)} in ${objects} objects`,
     waiting: approximateSize(status.waitingBytes),
     'to be deleted': `${approximateSize(deletionBytes)} in ${deletions} objects`,
+    ...(borrowers && { 'deletions wait for': `the copying into ${borrowers.join(', ')}` }),
     ...(borrowed > 0 && { 'to be copied': `${borrowed} objects` }),
     ...(lost > 0 && { 'accepted as lost': `${lost} objects` }),
   }
@@ -97,23 +118,24 @@ async function checkBucket(options: Flags): Promise<void> {
   const check = await withClient(options, ({ admin }) =>
     hintWhile('checking the objects', admin.checkBucket({ deleteOrphans, full })),
   )
-  await (json ? printJson(check) : printCheck(check))
+  await (json ? printJson(check) : printCheck(check, full === true))
   if (check.faulty === 0) return
-  const advice = 'those that a member still has are uploaded again; put the others back, or use --accept-loss'
-  throw new MeshError('Precondition', `${check.faulty} objects are missing, damaged or unreadable: ${advice}`)
+  throw new MeshError('Precondition', `${check.faulty} objects are missing, damaged or unreadable: ${REPAIR_ADVICE}`)
 }
 
-async function printCheck({
-  objects,
-  faulty,
-  faults,
-  orphans,
-  orphanBytes,
-  deletedOrphans,
-}: BucketCheck): Promise<void> {
+async function printFaults(faults: readonly BucketFault[]): Promise<void> {
   for (const { key, stream, partition, first, next, problem } of faults)
     await printLine(`${key}\n  offsets ${first} to ${next - 1} of '${stream}', partition ${partition}\n  ${problem}`)
-  await printLine(`${objects - faulty} of ${objects} objects are intact`)
+}
+
+async function printCheck(check: BucketCheck, isFull: boolean): Promise<void> {
+  const { objects, faulty, lost = 0, borrowed = 0, orphans, orphanBytes, deletedOrphans } = check
+  await printFaults(check.faults)
+  const extent = isFull ? '' : ' at their beginning and end; --full also reads the rest'
+  await printLine(`${objects - faulty} of ${objects} objects are intact${extent}`)
+  if (lost > 0) await printLine(`${lost} further objects are missing or damaged, and their loss was accepted`)
+  if (borrowed > 0)
+    await printLine(`${borrowed} objects are still to be copied, so keep the folder of the original cluster`)
   if (orphans > 0)
     await printLine(`${orphans} orphans with ${approximateSize(orphanBytes)}, of which ${deletedOrphans} were deleted`)
 }

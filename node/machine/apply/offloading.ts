@@ -1,23 +1,26 @@
 /** Applies the node commands for the bucket. Each may arrive late or twice. An invalid command has no effect. */
-import { segmentNameIn } from '../base/segment.ts'
+import { bucketUrlOf } from '../../../wire/model/management/bucket.ts'
+import { parseClaim } from '../base/claim.ts'
+import { isFaulty, segmentNameIn } from '../base/segment.ts'
 import { isIn } from '../commands/result.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
-import { DELETED_KEYS_MAX } from '../entry/node-command.ts'
-import { locateSegment } from '../lifecycle/offloading.ts'
+import { COMMAND_KEYS_MAX } from '../entry/node-command.ts'
+import { isFolderName, locateObject, locateSegment, setClaim } from '../lifecycle/offloading.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 
 const OBJECT_BYTES_MAX = 2 ** 32
 
 function folderChosen({ state: { bucket } }: ApplyContext, { folder }: Fields): void {
   if (bucket.name === '' || bucket.folder !== '') return
-  if (typeof folder === 'string' && /^[a-z\d]{1,32}$/.test(folder)) bucket.folder = folder
+  if (isFolderName(folder)) bucket.folder = folder
 }
 
 /**
  * A refusal is permanent, because a segment never shrinks and never gets a former key back. So a repeated command cannot
  * revive an object that was deleted meanwhile.
  */
-function offloaded({ state }: ApplyContext, { bucket: bucketName, key, pages, bytes, formerKey }: Fields): void {
+function offloaded({ state }: ApplyContext, fields: Fields): void {
+  const { bucket: bucketName, key, pages, bytes, formerKey } = fields
   const { bucket } = state
   if (bucketName !== bucket.name || typeof key !== 'string' || !isIn(bytes, OBJECT_BYTES_MAX)) return
   const name = segmentNameIn(key)
@@ -25,7 +28,9 @@ function offloaded({ state }: ApplyContext, { bucket: bucketName, key, pages, by
   const found = locateSegment(state, name)
   const former = found?.segment.object
   if (former?.key === key || bucket.deletions.has(key)) return
-  const object = { key, bytes, isLost: false }
+  const object = { key, bytes, isLost: state.rules.hasClaims && fields.isLost === true }
+  // The former object has turned out to be intact. Its loss may be accepted again, so this is no refusal.
+  if (object.isLost && !former?.isLost) return
   if (found === undefined || found.segment.pages !== pages || former?.key !== formerKey) {
     bucket.deleteLater(object)
     return
@@ -35,9 +40,34 @@ function offloaded({ state }: ApplyContext, { bucket: bucketName, key, pages, by
 }
 
 function objectsDeleted({ state }: ApplyContext, { keys }: Fields): void {
-  if (state.bucket.name === '' || !Array.isArray(keys) || keys.length > DELETED_KEYS_MAX) return
+  if (state.bucket.name === '' || !Array.isArray(keys) || keys.length > COMMAND_KEYS_MAX) return
   for (const key of keys) if (typeof key === 'string') state.bucket.removeDeletion(key)
   state.walked += keys.length
 }
 
-export const offloadingCommands = { folderChosen, offloaded, objectsDeleted }
+function claimWritten({ state }: ApplyContext, { url, formerFolder, folder, claim: name }: Fields): void {
+  const [{ bucket, rules }, claim] = [state, parseClaim(name)]
+  if (!rules.hasClaims || bucket.name === '' || claim === undefined || !isFolderName(folder)) return
+  if (url !== bucketUrlOf(bucket) || formerFolder !== bucket.folder) return
+  if (folder !== formerFolder || claim.index > (bucket.claim?.index ?? -1)) setClaim(state, folder, claim)
+}
+
+/** A late command does no harm: the nodes read a damaged object again, and a loss is only ever accepted by an operator. */
+function objectsChecked({ state }: ApplyContext, { keys, isDamaged }: Fields): void {
+  if (!state.rules.hasClaims || typeof isDamaged !== 'boolean') return
+  if (!Array.isArray(keys) || keys.length > COMMAND_KEYS_MAX) return
+  for (const each of keys) {
+    const found = locateObject(state, each)
+    if (found === undefined || isFaulty(found.object) === isDamaged) continue
+    const { key, bytes } = found.object
+    found.partition.setObject(state.bucket, found.segment, {
+      key,
+      bytes,
+      isLost: false,
+      ...(isDamaged && { isDamaged }),
+    })
+  }
+  state.walked += keys.length
+}
+
+export const offloadingCommands = { folderChosen, offloaded, objectsDeleted, claimWritten, objectsChecked }

@@ -254,6 +254,11 @@ const firstVersions = {
   hasClusterLimits: 6,
   /** Streams may offload their segments to a bucket. */
   hasBucket: 6,
+  /**
+   * The state records the cluster's last claim in the bucket, and which objects are damaged (ADR 59). The bucket may be
+   * replaced by a replica, and its name may have underscores. An object whose loss was accepted may be borrowed.
+   */
+  hasClaims: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

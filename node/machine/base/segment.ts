@@ -60,6 +60,13 @@ export interface SegmentObject {
   readonly bytes: number
   /** Whether an operator has accepted that the object is missing or damaged. */
   readonly isLost: boolean
+  /** Whether a node has found the object missing or damaged, and no operator has accepted that. */
+  readonly isDamaged?: boolean
+}
+
+/** Whether the object was missing or damaged when it was last read in full. */
+export function isFaulty({ isLost, isDamaged = false }: SegmentObject): boolean {
+  return isLost || isDamaged
 }
 
 export type OffloadedSegment = StreamSegment & { readonly object: SegmentObject }

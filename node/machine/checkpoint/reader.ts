@@ -10,6 +10,7 @@ import { InvariantError } from '../base/invariant-error.ts'
 import type { LiveEntrySet } from '../entry/live-messages.ts'
 import { createState } from '../protocols.ts'
 import type { State } from '../state/state.ts'
+import type { BucketIdentity } from '../stream/bucket.ts'
 import { CheckpointFormatError, ChunkReader, mayFollow, present, Section } from './format.ts'
 import { Restoration } from './restore.ts'
 import { finishRestoration, sections } from './sections.ts'
@@ -75,15 +76,16 @@ export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly group: number
-  /** Empty if the state has no bucket. */
-  readonly bucketName: string
+  /** Its name is empty if the state has no bucket. */
+  readonly bucket: BucketIdentity
   readonly #references: LiveEntrySet
   #state: State | undefined
 
   constructor({ state, group, references }: Restoration) {
     this.index = state.appliedIndex
     this.group = group
-    this.bucketName = state.bucket.name
+    const { name, path, claim } = state.bucket
+    this.bucket = { name, path, claim }
     this.#state = state
     this.#references = references
   }

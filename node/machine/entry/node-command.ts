@@ -9,6 +9,7 @@
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeCommandFrame } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import type { FolderClaim } from '../../../wire/model/management/bucket.ts'
 import type { CleanerCommand } from './cleaner-command.ts'
 
 /** Identifies one run of a node's process. The boot id increases with each start of the node, and is synced to disk. */
@@ -89,6 +90,7 @@ export type NodeCommand =
   /**
    * A node has written an object into the bucket with this name, and has read it back. The key names the segment. The
    * object replaces the one with `formerKey`. If the segment has changed meanwhile, the new object is deleted.
+   * `isLost` (since machine version 7) marks the copy of a borrowed object whose loss was accepted. It may not exist.
    */
   | {
       readonly type: 'offloaded'
@@ -97,14 +99,19 @@ export type NodeCommand =
       readonly pages: number
       readonly bytes: number
       readonly formerKey?: string
+      readonly isLost?: boolean
     }
   /** Removes these keys from the deletion list. */
   | { readonly type: 'objectsDeleted'; readonly keys: readonly string[] }
+  /** A node has written a claim into the bucket at `url`. This and the next: since machine version 7. */
+  | ({ readonly type: 'claimWritten'; readonly url: string } & FolderClaim)
+  /** A node has found these objects missing or damaged, or else has read them in full and found them intact. */
+  | { readonly type: 'objectsChecked'; readonly keys: readonly string[]; readonly isDamaged: boolean }
   /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
 
-/** The most keys in one command `objectsDeleted`. */
-export const DELETED_KEYS_MAX = 256
+/** The most keys in one command `objectsDeleted` or `objectsChecked`. */
+export const COMMAND_KEYS_MAX = 256
 
 export function encodeNodeCommand(group: number, command: NodeCommand): Uint8Array {
   const header = { kind: FrameKind.node, group, session: 0, epoch: 0, sequence: 0, seen: 0, count: 1, tableBytes: 0 }

@@ -1,5 +1,6 @@
 /** Turns offloading on for a stream, finds the segments of such streams, and releases their objects. */
-import type { StreamSegment } from '../base/segment.ts'
+import type { Claim } from '../base/claim.ts'
+import { type SegmentObject, type StreamSegment, segmentNameIn } from '../base/segment.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 
@@ -23,6 +24,23 @@ export function locateSegment({ offloadingStreams }: State, name: string): Locat
   const partition = stream?.partitions[number]
   const segment = partition?.segmentAt(first)
   return segment?.name === name ? { stream: stream!, number, partition: partition!, segment } : undefined
+}
+
+/** Finds the segment whose present object has this key. */
+export function locateObject(state: State, key: unknown): (LocatedSegment & { object: SegmentObject }) | undefined {
+  const found = typeof key === 'string' ? locateSegment(state, segmentNameIn(key) ?? '') : undefined
+  const object = found?.segment.object
+  return object !== undefined && object.key === key ? { ...found!, object } : undefined
+}
+
+export function isFolderName(value: unknown): value is string {
+  return typeof value === 'string' && /^[a-z\d]{1,32}$/.test(value)
+}
+
+/** Records a claim. If it is in another folder than the cluster's, the cluster moves there. */
+export function setClaim({ bucket }: State, folder: string, claim: Claim): void {
+  if (folder !== bucket.folder) bucket.leaveFolder(folder)
+  bucket.claim = claim
 }
 
 /** Releases the objects of a deleted stream, which the following entries move to the deletion list. */

@@ -3,7 +3,9 @@
  * objects are in the rows of their segments. Together they are the only catalogue of the bucket.
  */
 import { DELETE_AFTER_MS } from '../../../wire/model/management/bucket.ts'
-import type { SegmentObject, StreamSegment } from '../base/segment.ts'
+import type { Claim } from '../base/claim.ts'
+import type { Rules } from '../base/rules.ts'
+import { isFaulty, type SegmentObject, type StreamSegment } from '../base/segment.ts'
 
 /** The most released segments that one log entry handles. */
 export const RELEASES_MAX = 1_024
@@ -17,12 +19,17 @@ export interface Deletion {
   readonly dueMs: number
 }
 
+/** Identifies the store that has the cluster's objects. */
+export type BucketIdentity = Readonly<Pick<BucketState, 'name' | 'path' | 'claim'>>
+
 export class BucketState {
   /** Empty while the cluster has no bucket. */
   name = ''
   prefix = ''
   /** The cluster writes and deletes only in this folder. Empty until a leader has chosen it, also after a restore. */
   folder = ''
+  /** The last claim that the cluster has written into its folder. */
+  claim: Claim | undefined
   deleteAfterMs: number = DELETE_AFTER_MS.initial
   /** No new deletion is due before this time, since backups may rely on a former, longer delay. */
   keepUntilMs = 0
@@ -34,10 +41,14 @@ export class BucketState {
    */
   readonly released: ReleasedSegment[][] = []
   readonly totals = { objects: 0, objectBytes: 0, deletionBytes: 0, borrowed: 0, lost: 0 }
-  readonly #clock: { readonly timeMs: number }
+  /** The keys of the damaged and the lost objects, in no defined order. */
+  readonly faultyKeys = new Set<string>()
+  /** The number of lost objects in other folders. */
+  #lostElsewhere = 0
+  readonly #state: { readonly timeMs: number; readonly rules: Rules }
 
-  constructor(clock: { readonly timeMs: number }) {
-    this.#clock = clock
+  constructor(state: { readonly timeMs: number; readonly rules: Rules }) {
+    this.#state = state
   }
 
   /** The beginning of all keys in the cluster's own folder. */
@@ -51,7 +62,7 @@ export class BucketState {
 
   /** Whether the object is in the folder of another cluster, and is still to be copied. */
   isBorrowed({ key, isLost }: SegmentObject): boolean {
-    return !isLost && !this.owns(key)
+    return (!isLost || this.#state.rules.hasClaims) && !this.owns(key)
   }
 
   count(object: SegmentObject, change: 1 | -1): void {
@@ -59,7 +70,14 @@ export class BucketState {
     totals.objects += change
     totals.objectBytes += change * object.bytes
     if (object.isLost) totals.lost += change
+    if (object.isLost && !this.owns(object.key)) this.#lostElsewhere += change
     if (this.isBorrowed(object)) totals.borrowed += change
+    if (isFaulty(object)) this.faultyKeys[change === 1 ? 'add' : 'delete'](object.key)
+  }
+
+  /** Call it when the rule `hasClaims` begins to hold. */
+  borrowLostObjects(): void {
+    this.totals.borrowed += this.#lostElsewhere
   }
 
   /** Call it when the segments have left the state. It takes ownership of the array, which must not be empty. */
@@ -86,7 +104,7 @@ export class BucketState {
 
   deleteLater({ key, bytes }: SegmentObject): void {
     if (!this.owns(key) || this.deletions.has(key)) return
-    this.addDeletion({ key, bytes, dueMs: Math.max(this.#clock.timeMs + this.deleteAfterMs, this.keepUntilMs) })
+    this.addDeletion({ key, bytes, dueMs: Math.max(this.#state.timeMs + this.deleteAfterMs, this.keepUntilMs) })
   }
 
   addDeletion(deletion: Deletion): void {
@@ -99,13 +117,17 @@ export class BucketState {
     this.deletions.delete(key)
   }
 
-  /** Leaves the folder and its deletions to the cluster that was backed up. All objects are borrowed from now on. */
-  leaveFolder(): void {
+  /**
+   * Leaves the folder and its deletions to the cluster that was backed up or copied. All objects are borrowed from now
+   * on. `folder` must be a new name, or empty.
+   */
+  leaveFolder(folder = ''): void {
     const { totals } = this
-    this.continueRelease(Number.POSITIVE_INFINITY)
-    this.folder = ''
+    this.folder = folder
+    this.claim = undefined
     this.deletions.clear()
     totals.deletionBytes = 0
-    totals.borrowed = totals.objects - totals.lost
+    this.#lostElsewhere = totals.lost
+    totals.borrowed = totals.objects - (this.#state.rules.hasClaims ? 0 : totals.lost)
   }
 }

@@ -1,7 +1,7 @@
 /** Read-only access to the bucket, and to the segments of the streams that offload to it. */
 import { type BucketUsage, bucketUrlOf } from '../../../wire/model/management/bucket.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../base/segment.ts'
-import { locateSegment } from '../lifecycle/offloading.ts'
+import { locateObject, locateSegment } from '../lifecycle/offloading.ts'
 import type { BucketState } from '../stream/bucket.ts'
 import type { Partition } from '../stream/partition.ts'
 import { View } from './view.ts'
@@ -11,6 +11,9 @@ type Readable =
   | 'prefix'
   | 'folder'
   | 'path'
+  | 'claim'
+  | 'faultyKeys'
+  | 'owns'
   | 'deleteAfterMs'
   | 'deletions'
   | 'totals'
@@ -20,6 +23,10 @@ type Readable =
 export class BucketView extends View {
   /** The present row of the segment with this name, if its stream has `offload`. */
   readonly segment = this.query((state, name: string) => locateSegment(state, name)?.segment)
+  /** The present row of the segment whose object has this key. */
+  readonly segmentOf = this.query(
+    (state, key: string) => locateObject(state, key)?.segment as OffloadedSegment | undefined,
+  )
   /** The stream and the partition of such a segment. */
   readonly placeOf = this.query((state, name: string) => {
     const found = locateSegment(state, name)
@@ -40,6 +47,11 @@ export class BucketView extends View {
   get current(): Readonly<Pick<BucketState, Readable>> | undefined {
     const { bucket } = this.state
     return bucket.name === '' ? undefined : bucket
+  }
+
+  /** Whether the cluster writes claims, and replicates its verdicts about objects. */
+  get hasClaims(): boolean {
+    return this.state.rules.hasClaims
   }
 
   usage(): BucketUsage | undefined {

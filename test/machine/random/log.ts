@@ -232,9 +232,11 @@ function drawReport(random: Chooser, outcome: keyof typeof SettleOutcome): JobRe
   }
 }
 
+type BucketNodeCommand = 'folderChosen' | 'offloaded' | 'objectsDeleted' | 'claimWritten' | 'objectsChecked'
+
 /** The commands of the cleaner and for the bucket are drawn with the producers (kafka/producers/mixed-log.ts). */
 type NodeRows = {
-  readonly [T in Exclude<NodeCommand['type'], CleanerStep['type'] | 'folderChosen' | 'offloaded' | 'objectsDeleted'>]: (
+  readonly [T in Exclude<NodeCommand['type'], CleanerStep['type'] | BucketNodeCommand>]: (
     model: Model,
     random: Chooser,
   ) => Fields<Extract<NodeCommand, { type: T }>> | undefined

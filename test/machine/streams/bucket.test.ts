@@ -157,3 +157,89 @@ it.each(['acme', 's3://A_b', 's3://acme//p', 's3://acme/../p', 's3://id:secret@a
     expect(codeOf(scene().client.control({ type: 'setBucket', url }))).toBe('Validation')
   },
 )
+
+const CLAIM = { formerFolder: 'f', folder: 'f', claim: 'claim.1-7-20' }
+
+it('A claim replaces only an earlier one in the same bucket and folder', () => {
+  const { world } = bucketScene()
+  const claimAfter = (more: object) => {
+    world.node({ type: 'claimWritten', url: 's3://acme/p', ...CLAIM, ...more })
+    return world.machine.bucket.current!.claim?.index
+  }
+  const later = { claim: 'claim.1-7-30' }
+  const commands = [
+    {},
+    { claim: 'claim.1-7-10' },
+    { ...later, url: 's3://other/p' },
+    { ...later, formerFolder: 'g' },
+    later,
+  ]
+  expect(commands.map(claimAfter)).toEqual([20, 20, 20, 20, 30])
+})
+
+it('A claim in a new folder borrows all objects, and leaves the deletions to the owner of the old one', () => {
+  const { world, first, seal, segments, offload, keys } = bucketScene()
+  const a = offload(first, 'a')
+  offload(first, 'refused')
+  seal()
+  world.node({ type: 'claimWritten', url: 's3://acme/p', ...CLAIM, folder: 'g' })
+  offload(segments()[1]!, 'late')
+  expect([keys(), world.machine.bucket.usage()!.borrowed]).toEqual([{ live: [a, undefined], due: [] }, 1])
+  const copy = `p/g/${first.name}.b`
+  offload(first, 'b', { key: copy, formerKey: a })
+  expect([keys(), world.machine.bucket.usage()!.borrowed]).toEqual([{ live: [copy, undefined], due: [] }, 0])
+})
+
+it('Only a claim lets a bucket with objects change, and not its prefix', () => {
+  const { world, command, first, offload } = bucketScene()
+  offload(first, 'a')
+  const changes = [
+    { url: 's3://west/p' },
+    { url: 's3://west/q', ...CLAIM },
+    { url: 's3://west/p', ...CLAIM, formerFolder: 'g' },
+    { url: 's3://west_1/p', ...CLAIM },
+  ]
+  const codes = changes.map((change) => command({ type: 'setBucket', ...change }))
+  expect(codes).toEqual(['Precondition', 'Precondition', 'Precondition', 'ok'])
+  expect(world.machine.bucket.usage()).toMatchObject({ url: 's3://west_1/p', folder: 'f', borrowed: 0 })
+})
+
+it('A loss is accepted only for a damaged object, and ends when the object is intact', () => {
+  const { world, command, first, offload, segments } = bucketScene()
+  const key = offload(first, 'a')
+  const after = (isDamaged: boolean) => {
+    world.node({ type: 'objectsChecked', keys: [key], isDamaged })
+    return restart(bytesOf(world.machine.checkpoint())).machine.streams.segments()[0]!.object
+  }
+  expect(command({ type: 'acceptObjectLoss', key })).toBe('Precondition')
+  expect(after(true)).toEqual({ key, bytes: 100, isLost: false, isDamaged: true })
+  expect(command({ type: 'acceptObjectLoss', key })).toBe('ok')
+  expect(after(true)).toEqual({ key, bytes: 100, isLost: true })
+  expect(after(false)).toEqual({ key, bytes: 100, isLost: false })
+  // The copy of an object that was lost must not replace it now.
+  offload(first, 'b', { formerKey: key, isLost: true })
+  expect(segments()[0]!.object!.key).toBe(key)
+})
+
+it('Machine version 6 has no claims, verdicts or underscores, and its lost objects become borrowed with version 7', () => {
+  const { world, client } = scene(new World(), 6)
+  const command = (given: ControlCommand) => codeOf(client.control(given))
+  expect(
+    ['s3://a_b', 's3://acme/p'].map((url) => command({ type: 'setBucket', url, ...CLAIM, formerFolder: '' })),
+  ).toEqual(['Validation', 'ok'])
+  world.node({ type: 'folderChosen', folder: 'e' })
+  command(declaration)
+  world.apply({ ...client.publishFrame('t'), sizes: [17_000] })
+  const { name, pages } = world.machine.streams.segments()[0]!
+  const key = `p/e/${name}.a`
+  world.node({ type: 'offloaded', bucket: 'acme', key, pages, bytes: 100 })
+  expect(command({ type: 'acceptObjectLoss', key })).toBe('ok')
+  world.node({ type: 'objectsChecked', keys: [key], isDamaged: false })
+  world.node({ type: 'claimWritten', url: 's3://acme/p', ...CLAIM, formerFolder: 'e' })
+  expect(world.machine.bucket.usage()).toMatchObject({ folder: 'e', lost: 1 })
+  const { machine } = restart(bytesOf(world.machine.checkpoint()))
+  machine.leaveCluster(2 ** 30)
+  expect(machine.bucket.usage()!.borrowed).toBe(0)
+  machine.raise(7)
+  expect(machine.bucket.usage()!.borrowed).toBe(1)
+})

@@ -31,9 +31,8 @@ export class Cluster extends NodeGroup {
   #clients = 0
   #appends = 0
 
-  private constructor(setup: ClusterSetup) {
-    const scheduler = new Scheduler(3)
-    super(scheduler, new Random(1), new Trace(() => scheduler.now(), undefined), setup)
+  private constructor(setup: ClusterSetup, scheduler = new Scheduler(3), random = new Random(1)) {
+    super(scheduler, random, new Trace(() => scheduler.now(), undefined), setup)
   }
 
   static async start(setup: ClusterSetup = {}): Promise<Cluster> {
@@ -44,6 +43,18 @@ export class Cluster extends NodeGroup {
     const { retention = 'forever' } = setup
     await cluster.run(cluster.client.stream('s').declare({ retention, segmentBytes: 16_384 }))
     return cluster
+  }
+
+  /** Cuts the power of all nodes, and returns a cluster with copies of their directories. Neither is started. */
+  copy(): Cluster {
+    const copy = new Cluster({ nodes: this.nodes.length }, this.scheduler, this.random.fork())
+    for (const node of this.nodes) node.crash()
+    for (const [i, node] of copy.nodes.entries()) {
+      node.disk.load(this.nodes[i]!.disk.image())
+      node.bucket = this.nodes[i]!.bucket
+    }
+    copy.confirmed.push(...this.confirmed)
+    return copy
   }
 
   get segments(): readonly StreamSegment[] {

@@ -17,7 +17,7 @@ export interface BucketAddress {
 /** Parses `s3://name/prefix`. Returns undefined if the value is no such address. */
 export function parseBucketUrl(url: unknown): BucketAddress | undefined {
   if (typeof url !== 'string') return undefined
-  const [, name, path = ''] = /^s3:\/\/([a-z\d][a-z\d.-]{1,61}[a-z\d])(?:\/([\w./-]*))?$/.exec(url) ?? []
+  const [, name, path = ''] = /^s3:\/\/([a-z\d][a-z\d._-]{1,61}[a-z\d])(?:\/([\w./-]*))?$/.exec(url) ?? []
   if (name === undefined) return undefined
   const prefix = path === '' || path.endsWith('/') ? path : `${path}/`
   // Proxies and stores normalize such paths, which would change the key.
@@ -28,10 +28,18 @@ export function bucketUrlOf({ name, prefix }: BucketAddress): string {
   return `s3://${name}/${prefix}`.slice(0, -1)
 }
 
-/** Returns why these are no valid settings of a bucket. The text omits the URL, which might contain a secret. */
-export function bucketProblem(url: unknown, deleteAfterMs: unknown = DELETE_AFTER_MS.initial): string | undefined {
-  if (parseBucketUrl(url) === undefined) {
-    const name = 'a name of 3 to 63 lowercase letters, digits, dots and hyphens'
+/**
+ * Returns why these are no valid settings of a bucket. The text omits the URL, which might contain a secret. Machine
+ * version 6 allows no underscores in the name.
+ */
+export function bucketProblem(
+  url: unknown,
+  deleteAfterMs: unknown = DELETE_AFTER_MS.initial,
+  allowsUnderscores = true,
+): string | undefined {
+  const address = parseBucketUrl(url)
+  if (address === undefined || (!allowsUnderscores && address.name.includes('_'))) {
+    const name = `a name of 3 to 63 lowercase letters, digits, dots${allowsUnderscores ? ', underscores' : ''} and hyphens`
     return `the bucket must be s3://name/prefix, with ${name}, and an optional prefix of fewer than ${PREFIX_CHARS_MAX} letters, digits and . _ - /`
   }
   const { min, max } = DELETE_AFTER_MS
@@ -60,7 +68,7 @@ export interface BucketUsage {
   readonly deletions: number
   /** The size of the objects that will be deleted. */
   readonly deletionBytes: number
-  /** After a restore: the number of objects that are still to be copied from the folder of the original cluster. */
+  /** After a restore, or in a copy of a cluster: the number of objects that are still to be copied from the folder of the original cluster. */
   readonly borrowed: number
   /** The number of objects whose loss an operator has accepted. */
   readonly lost: number
@@ -74,7 +82,7 @@ export interface BucketMember {
   readonly problem?: string
   /** The size of its local copies of offloaded segments. Absent if the member has not answered. */
   readonly localBytes?: number
-  /** The number of objects that it has found missing or damaged. Absent if the member has not answered. */
+  /** The number of objects that it knows to be missing or damaged. Absent if the member has not answered. */
   readonly damaged?: number
 }
 
@@ -82,6 +90,8 @@ export interface BucketMember {
 export interface BucketStatus extends BucketUsage {
   /** All members, sorted by id. */
   readonly members: readonly BucketMember[]
+  /** The folders of the clusters that are copying objects from this one, which deletes nothing meanwhile. Absent if there are none. */
+  readonly borrowers?: readonly string[]
 }
 
 /** An object that is missing, damaged or unreadable. */
@@ -114,6 +124,31 @@ export interface BucketCheck {
   readonly orphanBytes: number
   /** How many orphans the check has deleted. */
   readonly deletedOrphans: number
+  /** The number of objects whose loss was accepted, and which are still missing or damaged. Absent before release 0.5.0. */
+  readonly lost?: number
+  /** The number of objects that are still in the folder of another cluster. Absent before release 0.5.0. */
+  readonly borrowed?: number
+}
+
+/** The objects of the cluster that a bucket lacks. */
+export interface MissingObjects {
+  /** The number of missing or truncated objects. Objects whose loss was accepted are left out. */
+  readonly count: number
+  /** The first 1,000 of these objects. */
+  readonly faults: readonly BucketFault[]
+}
+
+/** A claim that a node has written. If `folder` differs from `formerFolder`, the cluster moves to that new folder. */
+export interface FolderClaim {
+  readonly formerFolder: string
+  readonly folder: string
+  /** The name of the claim's object in `folder`. */
+  readonly claim: string
+}
+
+/** The result of the task `testAccess` with `claims`, from machine version 7 on. */
+export interface ClaimedBucket extends FolderClaim {
+  readonly missing: MissingObjects
 }
 
 /** A node's requests to the store since its start. */
@@ -133,8 +168,11 @@ export interface BucketMetrics extends BucketUsage, Readonly<StoreCounts> {
 
 /** Work that may outlast a query. The client repeats the query `bucketTask` with the same id until it has a result. */
 export type BucketTask =
-  /** Fails unless every member can write, read and delete an object at this URL. */
-  | { readonly kind: 'testAccess'; readonly url: string }
+  /**
+   * Fails unless every member can write, read and delete an object at this URL. With `claims`, it then writes a claim there,
+   * if the bucket has one of the cluster's claims or objects, or with `acceptMissing`.
+   */
+  | { readonly kind: 'testAccess'; readonly url: string; readonly claims?: boolean; readonly acceptMissing?: boolean }
   | { readonly kind: 'check'; readonly deleteOrphans: boolean; readonly full: boolean }
   /** Fails unless the object is missing or damaged, and the members cannot replace it. */
   | { readonly kind: 'confirmLoss'; readonly key: string }

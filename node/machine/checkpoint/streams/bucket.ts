@@ -1,16 +1,24 @@
 /** The bucket and its deletion list in a checkpoint. The live objects are columns of the segments. */
+import { parseClaim } from '../../base/claim.ts'
 import { flatMap, map } from '../capture-steps.ts'
-import { flag, integer, real, text } from '../columns.ts'
+import { flag, integer, real, since, text } from '../columns.ts'
 import { ensure } from '../format.ts'
 import { type Sections, table } from '../table.ts'
 
-const NO_OBJECT = { key: '', bytes: 0, isLost: false }
+const NO_OBJECT = { key: '', bytes: 0, isLost: false, isDamaged: false }
 
 export const bucketSections = {
   bucket: table({
-    columns: { name: text, prefix: text, folder: text, deleteAfterMs: integer, keepUntilMs: real },
-    rows: ({ state: { bucket } }) => (bucket.name === '' ? [] : [bucket]),
-    restore: (row, { state }) => Object.assign(state.bucket, row),
+    columns: {
+      name: text,
+      prefix: text,
+      folder: text,
+      deleteAfterMs: integer,
+      keepUntilMs: real,
+      claim: since(7, text, ''),
+    },
+    rows: ({ state: { bucket } }) => (bucket.name === '' ? [] : [{ ...bucket, claim: bucket.claim?.name ?? '' }]),
+    restore: (row, { state }) => Object.assign(state.bucket, row, { claim: parseClaim(row.claim) }),
   }),
   objectDeletions: table({
     columns: { key: text, bytes: integer, dueMs: real },
@@ -21,8 +29,9 @@ export const bucketSections = {
     },
   }),
   releasedSegments: table({
-    columns: { key: text, bytes: integer, isLost: flag },
-    rows: ({ state }) => flatMap(state.bucket.released, (part) => map(part, ({ object }) => object ?? NO_OBJECT)),
+    columns: { key: text, bytes: integer, isLost: flag, isDamaged: since(7, flag, false) },
+    rows: ({ state }) =>
+      flatMap(state.bucket.released, (part) => map(part, ({ object }) => ({ ...NO_OBJECT, ...object }))),
     restore(object, { state: { bucket } }) {
       bucket.release([object.key === '' ? {} : { object }])
       if (object.key !== '') bucket.count(object, 1)

@@ -132,6 +132,7 @@ export const streamSections = {
       objectKey: since(6, text, ''),
       objectBytes: since(6, integer, 0),
       isLost: since(6, flag, false),
+      isDamaged: since(7, flag, false),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
@@ -159,6 +160,7 @@ export const streamSections = {
             objectKey: segment.object?.key ?? '',
             objectBytes: segment.object?.bytes ?? 0,
             isLost: segment.object?.isLost ?? false,
+            isDamaged: segment.object?.isDamaged ?? false,
           }
         }),
       ),
@@ -172,6 +174,7 @@ export const streamSections = {
         objectKey,
         objectBytes,
         isLost,
+        isDamaged,
         ...columns
       } = row
       const segment = {
@@ -187,7 +190,7 @@ export const streamSections = {
       partition.putSegment(segment)
       if (isPlaceholder(segment)) partition.unmigrated = new OffsetList()
       ensure(objectKey === '' || stream.offload, 'a stream without offloading has an object')
-      const object = { key: objectKey, bytes: objectBytes, isLost }
+      const object = { key: objectKey, bytes: objectBytes, isLost, ...(isDamaged && { isDamaged }) }
       references.segments.push(objectKey === '' ? segment : partition.setObject(state.bucket, segment, object))
     },
   }),

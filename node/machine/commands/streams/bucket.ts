@@ -1,35 +1,43 @@
 /** The operators' commands for the bucket, and the conditions under which a stream may offload its segments. */
 import { bucketProblem, bucketUrlOf, parseBucketUrl } from '../../../../wire/model/management/bucket.ts'
-import { segmentNameIn } from '../../base/segment.ts'
+import { parseClaim } from '../../base/claim.ts'
+import { isFaulty } from '../../base/segment.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
-import { locateSegment } from '../../lifecycle/offloading.ts'
+import { isFolderName, locateObject, setClaim } from '../../lifecycle/offloading.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { type Command, invalid, precondition } from '../result.ts'
 
-export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs }) => {
-  const { bucket, timeMs } = state
-  const problem = bucketProblem(url, deleteAfterMs)
+/** With a claim, which proves that a node has examined the store, the bucket may change to a replica. */
+export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs, formerFolder, folder, claim: name }) => {
+  const { bucket, rules, timeMs } = state
+  const problem = bucketProblem(url, deleteAfterMs, rules.hasClaims)
   if (problem !== undefined) return invalid(problem)
   const address = parseBucketUrl(url)!
+  const claim = rules.hasClaims && isFolderName(folder) ? parseClaim(name) : undefined
+  if (claim !== undefined && formerFolder !== bucket.folder)
+    return precondition('the cluster has moved to another folder while the bucket was tested: try again')
   const objects = bucket.totals.objects + bucket.deletions.size
-  if (objects > 0 && bucketUrlOf(address) !== bucketUrlOf(bucket)) {
+  const changes = bucketUrlOf(address) !== bucketUrlOf(bucket)
+  if (objects > 0 && changes && (claim === undefined || address.prefix !== bucket.prefix)) {
     return precondition(`the bucket cannot change while the cluster has ${objects} objects in ${bucketUrlOf(bucket)}`)
   }
   if (objects > 0) bucket.keepUntilMs = Math.max(bucket.keepUntilMs, timeMs + bucket.deleteAfterMs)
   Object.assign(bucket, address)
+  if (claim !== undefined) setClaim(state, folder as string, claim)
+  else if (changes) bucket.claim = undefined
   bucket.deleteAfterMs = (deleteAfterMs as number | undefined) ?? bucket.deleteAfterMs
   return undefined
 }
 
 /** The object keeps its key and is not deleted, so whatever is intact in it can still be read. */
-export const acceptObjectLoss: Command = (context, _session, { key }) => {
+export const acceptObjectLoss: Command = ({ state }, _session, { key }) => {
   if (typeof key !== 'string') return invalid('the key is not a string')
-  const found = locateSegment(context.state, segmentNameIn(key) ?? '')
-  const object = found?.segment.object
-  if (found === undefined || object?.key !== key)
-    return { code: 'NotFound', message: 'no segment has an object with this key' }
-  found.partition.setObject(context.state.bucket, found.segment, { ...object, isLost: true })
+  const found = locateObject(state, key)
+  if (found === undefined) return { code: 'NotFound', message: 'no segment has an object with this key' }
+  if (state.rules.hasClaims && !isFaulty(found.object))
+    return precondition('no node has found this object missing or damaged')
+  found.partition.setObject(state.bucket, found.segment, { key, bytes: found.object.bytes, isLost: true })
   return undefined
 }
 

@@ -1,0 +1,35 @@
+/** The part of `meshmq bucket set` that examines a store, and writes the claim that makes it the cluster's. */
+import { MeshError } from '../../../wire/errors.ts'
+import { type BucketAddress, bucketUrlOf, type ClaimedBucket } from '../../../wire/model/management/bucket.ts'
+import { faultsOf, findMissing } from '../missing.ts'
+import { compareClaims, describeStore, type FolderOptions, writeClaim } from './folder.ts'
+
+/** Rejects if the cluster has objects, and the store has none of them and none of the cluster's claims. */
+export async function claimBucket(
+  options: FolderOptions,
+  { name, prefix }: BucketAddress,
+  acceptsMissing: boolean,
+): Promise<ClaimedBucket> {
+  const { catchUp, machine, uniqueName } = options
+  await catchUp()
+  const present = machine.bucket.current
+  const formerFolder = present?.folder ?? ''
+  if (present !== undefined && present.prefix !== prefix && present.totals.objects + present.deletions.size > 0) {
+    const rule = 'the prefix cannot change while the cluster has objects, and a replica must have the same keys'
+    throw new MeshError('Precondition', `${rule}: the objects are in ${bucketUrlOf(present)}`)
+  }
+  const { expected, missing } = await findMissing(options, name)
+  const compare = () => compareClaims(options, { name, path: `${prefix}${formerFolder}/` })
+  const { own, isShared } = formerFolder === '' ? { own: [], isShared: false } : await compare()
+  if (expected > 0 && missing.length === expected && own.length === 0 && !acceptsMissing) {
+    throw new MeshError(
+      'Precondition',
+      `${describeStore(options, name)} has none of the cluster's ${expected} objects and none of its claims. Correct the ` +
+        "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
+    )
+  }
+  const folder = formerFolder === '' || isShared ? uniqueName() : formerFolder
+  const claim = await writeClaim(options, { name, path: `${prefix}${folder}/` })
+  const faults = faultsOf(options, missing, () => 'the bucket lacks the object, or has only a part of it')
+  return { formerFolder, folder, claim, missing: { count: missing.length, faults } }
+}

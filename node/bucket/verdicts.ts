@@ -1,0 +1,106 @@
+/**
+ * Collects what this node has found out about objects, and proposes it, so that all members know it and a restart does not
+ * forget it. The verdict "damaged" loses nothing: it raises an alarm, keeps the local files, and makes the uploader replace
+ * the object. Below machine version 7 it stays on this node.
+ */
+import { COMMAND_KEYS_MAX, type OffloadedSegment } from '../machine/index.ts'
+import type { Claims } from './claims/claims.ts'
+import { type BucketContext, proposeUntil } from './context.ts'
+import { asBucketError, BucketError } from './store.ts'
+
+const PROPOSAL_MS_MAX = 10_000
+
+export interface VerdictsOptions extends BucketContext {
+  readonly claims: Pick<Claims, 'confirmOwner' | 'isOtherStore'>
+}
+
+export class Verdicts {
+  readonly #options: VerdictsOptions
+  /** By key, whether the object is damaged. It has the findings that the replicated state does not have yet. */
+  readonly #findings = new Map<string, boolean>()
+
+  constructor(options: VerdictsOptions) {
+    this.#options = options
+  }
+
+  /** The number of damaged objects, without those whose loss was accepted. */
+  get damagedCount(): number {
+    const { bucket } = this.#options.machine
+    const { faultyKeys, totals } = bucket.current!
+    const found = this.#pending(true).filter((key) => !bucket.segmentOf(key)!.object.isLost)
+    return faultyKeys.size - totals.lost + found.length
+  }
+
+  /** The keys of the damaged objects, including those whose loss was accepted. */
+  faultyKeys(): string[] {
+    const { bucket } = this.#options.machine
+    return [...(bucket.hasClaims ? bucket.current!.faultyKeys : []), ...this.#pending(true)]
+  }
+
+  isFaulty({ object: { key } }: OffloadedSegment): boolean {
+    return this.#findings.get(key) === true || this.#isRecordedAsFaulty(key)
+  }
+
+  /** Call it with each error in reading the segment's object. */
+  noteError(segment: OffloadedSegment, { isDamage, message }: BucketError): void {
+    const { claims, logger, machine } = this.#options
+    const { key, isLost } = segment.object
+    if (!isDamage || claims.isOtherStore || machine.bucket.segmentOf(key) === undefined) return
+    const isKnown = this.isFaulty(segment)
+    this.#findings.set(key, true)
+    if (!isKnown && !isLost) logger.error('an object in the bucket is missing or damaged', { key, problem: message })
+  }
+
+  /** Call it when the whole object was read, and is intact. */
+  noteIntact({ object: { key } }: OffloadedSegment): void {
+    if (this.#isRecordedAsFaulty(key)) this.#findings.set(key, false)
+    else this.#findings.delete(key)
+  }
+
+  /** Resolves when the state has the findings. Rejects with BucketError, since only the cluster's own store may be judged. */
+  async record(): Promise<void> {
+    const { claims, clock, machine } = this.#options
+    if (!machine.bucket.hasClaims || this.#pending(true).length + this.#pending(false).length === 0) return
+    await claims.confirmOwner().catch((error: unknown) => {
+      if (claims.isOtherStore) this.#findings.clear()
+      throw error
+    })
+    for (const isDamaged of [true, false]) {
+      const all = this.#pending(isDamaged)
+      for (let first = 0; first < all.length; first += COMMAND_KEYS_MAX) {
+        const keys = all.slice(first, first + COMMAND_KEYS_MAX)
+        const isDone = () => !keys.some((key) => this.#isPending(key, isDamaged))
+        await proposeUntil(
+          this.#options,
+          { type: 'objectsChecked', keys, isDamaged },
+          isDone,
+          clock.now() + PROPOSAL_MS_MAX,
+        )
+        if (!isDone()) throw new BucketError('the cluster has not recorded which objects are damaged')
+      }
+    }
+  }
+
+  /** Call it once a second. After a failure the findings stay, and the claims report the problem. */
+  async check(): Promise<void> {
+    await this.record().catch(asBucketError)
+  }
+
+  #pending(isDamaged: boolean): string[] {
+    return [...this.#findings.keys()].filter((key) => this.#isPending(key, isDamaged))
+  }
+
+  /** Forgets a finding that the state has, or whose object has left the state. */
+  #isPending(key: string, isDamaged: boolean): boolean {
+    if (this.#findings.get(key) !== isDamaged) return false
+    if (this.#options.machine.bucket.segmentOf(key) !== undefined && this.#isRecordedAsFaulty(key) !== isDamaged)
+      return true
+    this.#findings.delete(key)
+    return false
+  }
+
+  #isRecordedAsFaulty(key: string): boolean {
+    const { bucket } = this.#options.machine
+    return bucket.hasClaims && bucket.current?.faultyKeys.has(key) === true
+  }
+}

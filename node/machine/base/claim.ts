@@ -1,0 +1,38 @@
+/**
+ * A claim is an object in the cluster's folder of the bucket, whose name is a point in the cluster's log (ADR 59). Two
+ * clusters that began with the same data have different terms afterwards, so each can recognize the claims of the other.
+ */
+import { includesPoint, isForgotten, type TermSpan } from '../../../wire/model/links/term-history.ts'
+
+/** The beginning of the name of every claim. */
+export const CLAIM_PREFIX = 'claim.'
+
+export interface Claim {
+  readonly name: string
+  readonly termFirstMs: number
+  readonly index: number
+}
+
+/** Returns the name of a claim for the last applied entry of this term. */
+export function claimNameOf({ term, firstMs, lastIndex }: TermSpan): string {
+  return `${CLAIM_PREFIX}${term}-${firstMs}-${lastIndex}`
+}
+
+/** Returns undefined if the value is not the name of a claim. */
+export function parseClaim(name: unknown): Claim | undefined {
+  const match = typeof name === 'string' && /^claim\.\d{1,16}-(\d{1,16}(?:\.\d{1,20})?)-(\d{1,16})$/.exec(name)
+  return match ? { name: match[0], termFirstMs: Number(match[1]), index: Number(match[2]) } : undefined
+}
+
+/**
+ * Whether the cluster with these terms has written the claim. A claim from before the oldest known term counts as its own
+ * if it precedes the cluster's `last` claim, which was written only because no claim was foreign.
+ */
+export function isOwnClaim(
+  { termFirstMs, index }: Claim,
+  terms: readonly TermSpan[],
+  last: Claim | undefined,
+): boolean {
+  if (includesPoint(terms, [termFirstMs, index])) return true
+  return last !== undefined && isForgotten(terms, termFirstMs) && termFirstMs <= last.termFirstMs && index <= last.index
+}
