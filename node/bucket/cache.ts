@@ -1,11 +1,11 @@
 /**
- * The downloads of a node, running and finished, in a bounded amount of memory. Those that no reader has used yet are
- * evicted last, and read-ahead stops when they fill their share. So many readers do not evict each other's next blocks.
+ * The downloads of a node, running and finished, in a bounded amount of memory. Pinned ones are never evicted
+ * (reservations.ts bounds them). The others are evicted in the order of `PRIORITIES`, and then the oldest first.
  */
 import type { Clock } from '../../raft/index.ts'
 import { BucketError } from './store.ts'
 
-const CACHE_BYTES = 64 * 1024 * 1024
+export const CACHE_BYTES = 64 * 1024 * 1024
 export const READ_AHEAD_BYTES = CACHE_BYTES / 2
 /** The estimated memory of an entry without its content. */
 const ENTRY_BYTES = 1_024
@@ -13,6 +13,13 @@ const ENTRY_BYTES = 1_024
 const UNUSED_MS = 15_000
 /** A failure is cached for this long, so that readers that retry do not flood a store that is down. */
 const FAILURE_MS = 1_000
+
+/** A reader has passed a `used` block, will probably continue in a `current` one, and has yet to reach an `unused` one. */
+const PRIORITIES = ['used', 'current', 'unused'] as const
+export type Priority = (typeof PRIORITIES)[number]
+
+/** The sizes of some downloads, by their keys. They need not have begun. */
+export type Sizes = ReadonlyMap<string, number>
 
 export interface Download<Value> {
   /** Undefined while the download runs. */
@@ -23,25 +30,35 @@ export interface Download<Value> {
 
 interface CacheEntry extends Download<unknown> {
   readonly bytes: number
-  /** When the download began, and later when it ended. */
-  atMs: number
+  priority: Priority
+  endedMs: number
 }
 
 export class DownloadCache {
   readonly #clock: Clock
-  /** Both maps have their oldest entries first. */
-  readonly #unused = new Map<string, CacheEntry>()
-  readonly #used = new Map<string, CacheEntry>()
+  readonly #entries = new Map<string, CacheEntry>()
+  /** For each priority, the keys of the entries that are not pinned, with the time since when. The oldest come first. */
+  readonly #evictable: Record<Priority, Map<string, number>> = {
+    used: new Map(),
+    current: new Map(),
+    unused: new Map(),
+  }
+  readonly #pins = new Map<string, { count: number; readonly bytes: number }>()
   #bytes = 0
   #unusedBytes = 0
+  #pinnedBytes = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
+  get pinnedBytes(): number {
+    return this.#pinnedBytes
+  }
+
   get<Value>(key: string): Download<Value> | undefined {
-    const entry = this.#unused.get(key) ?? this.#used.get(key)
-    const isExpired = entry?.result instanceof BucketError && this.#clock.now() - entry.atMs >= FAILURE_MS
+    const entry = this.#entries.get(key)
+    const isExpired = entry?.result instanceof BucketError && this.#clock.now() - entry.endedMs >= FAILURE_MS
     return isExpired ? undefined : (entry as Download<Value> | undefined)
   }
 
@@ -49,40 +66,95 @@ export class DownloadCache {
   add<Value>(key: string, bytes: number, loading: Promise<Value | BucketError>): Download<Value> {
     this.#remove(key)
     const done = loading.then((result) => {
-      Object.assign(entry, { result, atMs: this.#clock.now() })
-      if (result instanceof BucketError) this.markUsed(key)
+      Object.assign(entry, { result, endedMs: this.#clock.now() })
+      if (result instanceof BucketError) this.mark(key, 'used')
     })
-    const entry: CacheEntry = { result: undefined, done, bytes: bytes + ENTRY_BYTES, atMs: this.#clock.now() }
-    this.#unused.set(key, entry)
+    const entry: CacheEntry = { result: undefined, done, bytes: bytes + ENTRY_BYTES, priority: 'unused', endedMs: 0 }
+    this.#entries.set(key, entry)
     this.#bytes += entry.bytes
-    this.#unusedBytes += entry.bytes
-    while (this.#bytes > CACHE_BYTES)
-      this.#remove((this.#used.size > 0 ? this.#used : this.#unused).keys().next().value!)
+    this.#list(key)
+    this.#evict()
     return entry as Download<Value>
   }
 
-  markUsed(key: string): void {
-    const entry = this.#remove(key)
+  mark(key: string, priority: Priority): void {
+    const entry = this.#entries.get(key)
     if (entry === undefined) return
-    this.#used.set(key, entry)
-    this.#bytes += entry.bytes
+    this.#unlist(key)
+    entry.priority = priority
+    this.#list(key)
+  }
+
+  /** By how much `pin` would raise `pinnedBytes`. */
+  bytesToPin(sizes: Sizes): number {
+    let sum = 0
+    for (const [key, bytes] of sizes) if (!this.#pins.has(key)) sum += bytes + ENTRY_BYTES
+    return sum
+  }
+
+  pin(sizes: Sizes): void {
+    this.#pinnedBytes += this.bytesToPin(sizes)
+    for (const [key, bytes] of sizes) {
+      const pin = this.#pins.get(key) ?? { count: 0, bytes: bytes + ENTRY_BYTES }
+      pin.count++
+      this.#pins.set(key, pin)
+      this.#unlist(key)
+    }
+  }
+
+  unpin(sizes: Sizes): void {
+    for (const key of sizes.keys()) {
+      const pin = this.#pins.get(key)!
+      if (--pin.count > 0) continue
+      this.#pins.delete(key)
+      this.#pinnedBytes -= pin.bytes
+      this.#list(key)
+    }
+    this.#evict()
   }
 
   /** Whether this many bytes may be downloaded before a reader needs them. */
   hasRoomFor(bytes: number): boolean {
-    for (const [key, { atMs }] of this.#unused) {
-      if (this.#clock.now() - atMs < UNUSED_MS) break
-      this.markUsed(key)
-    }
+    this.#demoteAbandoned()
     return this.#unusedBytes + bytes <= READ_AHEAD_BYTES
   }
 
-  #remove(key: string): CacheEntry | undefined {
-    const entry = this.#unused.get(key) ?? this.#used.get(key)
-    if (entry === undefined) return undefined
-    if (this.#unused.delete(key)) this.#unusedBytes -= entry.bytes
-    this.#used.delete(key)
-    this.#bytes -= entry.bytes
-    return entry
+  #demoteAbandoned(): void {
+    for (const keys of [this.#evictable.current, this.#evictable.unused]) {
+      for (const [key, sinceMs] of keys) {
+        if (this.#clock.now() - sinceMs < UNUSED_MS) break
+        this.mark(key, 'used')
+      }
+    }
+  }
+
+  #evict(): void {
+    if (this.#bytes <= CACHE_BYTES) return
+    this.#demoteAbandoned()
+    for (const priority of PRIORITIES) {
+      for (const key of this.#evictable[priority].keys()) {
+        if (this.#bytes <= CACHE_BYTES) return
+        this.#remove(key)
+      }
+    }
+  }
+
+  #list(key: string): void {
+    const entry = this.#entries.get(key)
+    if (entry === undefined || this.#pins.has(key)) return
+    this.#evictable[entry.priority].set(key, this.#clock.now())
+    if (entry.priority === 'unused') this.#unusedBytes += entry.bytes
+  }
+
+  #unlist(key: string): void {
+    const entry = this.#entries.get(key)
+    if (entry === undefined || !this.#evictable[entry.priority].delete(key)) return
+    if (entry.priority === 'unused') this.#unusedBytes -= entry.bytes
+  }
+
+  #remove(key: string): void {
+    this.#unlist(key)
+    this.#bytes -= this.#entries.get(key)?.bytes ?? 0
+    this.#entries.delete(key)
   }
 }

@@ -1,9 +1,10 @@
 /** Downloads the tables and blocks of objects into the cache. Blocks stay compressed there. */
 import type { OffloadedSegment } from '../machine/index.ts'
 import { Semaphore } from '../storage/log/semaphore.ts'
-import { type Download, DownloadCache } from './cache.ts'
+import { type Download, DownloadCache, type Priority, type Sizes } from './cache.ts'
 import type { BucketContext } from './context.ts'
 import { BLOCK_BYTES, blocksOf, ObjectTable, tableBytesOf } from './object-format.ts'
+import { Reservations } from './reservations.ts'
 import { BucketError } from './store.ts'
 
 const REQUESTS_MAX = 16
@@ -14,20 +15,28 @@ const QUEUED_MAX = 1_024
 export const REQUEST_BLOCKS = 8
 
 export class Downloader {
+  readonly reservations: Reservations
   readonly #context: BucketContext
   readonly #cache: DownloadCache
   readonly #requests = new Semaphore(REQUESTS_MAX)
   #queued = 0
+  #completed = 0
 
   constructor(context: BucketContext) {
     this.#context = context
     this.#cache = new DownloadCache(context.clock)
+    this.reservations = new Reservations(context, this.#cache)
+  }
+
+  /** The number of requests that have succeeded. */
+  get completed(): number {
+    return this.#completed
   }
 
   /** Whether so many blocks of the object may be downloaded before a reader needs them. */
   hasRoomFor(segment: OffloadedSegment, blocks: number): boolean {
     const bytes = segment.object.bytes * Math.min(1, blocks / blocksOf(segment))
-    return this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)
+    return !this.reservations.hasWaiting && this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)
   }
 
   /** Whether the block, or without one the table, is in the cache or on its way. */
@@ -35,21 +44,26 @@ export class Downloader {
     return this.#cache.get(keyOf(segment, block)) !== undefined
   }
 
-  markUsed(segment: OffloadedSegment, block?: number): void {
-    this.#cache.markUsed(keyOf(segment, block))
+  mark(priority: Priority, segment: OffloadedSegment, block?: number): void {
+    this.#cache.mark(keyOf(segment, block), priority)
+  }
+
+  /** What a read of these blocks keeps in the cache. Without a table, that is the whole of a small object. */
+  sizesOf(segment: OffloadedSegment, table?: ObjectTable, first = 0, end = blocksOf(segment)): Sizes {
+    const sizes = new Map([[keyOf(segment), tableBytesOf(segment)]])
+    for (let block = first; block < end; block++)
+      sizes.set(keyOf(segment, block), table?.range(block, block + 1)[1] ?? averageBlockBytes(segment))
+    return sizes
   }
 
   table(segment: OffloadedSegment): Download<ObjectTable> {
     const known = this.#cache.get<ObjectTable>(keyOf(segment))
     if (known !== undefined) return known
-    // A small object is read whole, which saves a request.
-    const { bytes } = segment.object
-    const isSmall = bytes <= BLOCK_BYTES
-    const part = this.#get(segment, 0, isSmall ? bytes : tableBytesOf(segment))
+    const part = this.#get(segment, 0, isSmall(segment) ? segment.object.bytes : tableBytesOf(segment))
     const table = part.then((start) => new ObjectTable(segment, start))
-    for (let block = 0; isSmall && block < blocksOf(segment); block++) {
+    for (let block = 0; isSmall(segment) && block < blocksOf(segment); block++) {
       const stored = table.then(async (each) => new Uint8Array(each.cut(block, await part, 0)))
-      this.#add(keyOf(segment, block), Math.ceil(bytes / blocksOf(segment)), stored)
+      this.#add(keyOf(segment, block), averageBlockBytes(segment), stored)
     }
     return this.#add(keyOf(segment), tableBytesOf(segment), table)
   }
@@ -93,11 +107,22 @@ export class Downloader {
     if (this.#queued >= QUEUED_MAX) throw new BucketError(`${QUEUED_MAX} downloads are waiting already`)
     this.#queued++
     try {
-      return await this.#requests.run(() => store().get(object.key, position, length, signal))
+      const bytes = await this.#requests.run(() => store().get(object.key, position, length, signal))
+      this.#completed++
+      return bytes
     } finally {
       this.#queued--
     }
   }
+}
+
+/** A small object is downloaded whole with its table, which saves a request. */
+export function isSmall({ object }: OffloadedSegment): boolean {
+  return object.bytes <= BLOCK_BYTES
+}
+
+function averageBlockBytes(segment: OffloadedSegment): number {
+  return Math.ceil(segment.object.bytes / blocksOf(segment))
 }
 
 function keyOf({ object }: OffloadedSegment, block = -1): string {

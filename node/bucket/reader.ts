@@ -1,29 +1,27 @@
-/** Reads the pages of offloaded segments from the bucket, and downloads the following ones ahead of their readers. */
+/** Reads the pages of offloaded segments from the bucket. */
 import { takeBuffer } from '../../wire/collections/buffer-pool.ts'
 import { pause, within } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
-import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
-import { PAYLOAD_BYTES, pageBytes, type SegmentPage } from '../streams/page.ts'
-import type { RemotePages, RemoteRead, Urgency } from '../streams/remote-pages.ts'
-import { type Download, READ_AHEAD_BYTES } from './cache.ts'
+import { type OffloadedSegment, PAGE_BYTES } from '../machine/index.ts'
+import { pageBytes, type SegmentPage } from '../streams/page.ts'
+import type { EndOfRead, PlannedRead, RemotePages, RemoteRead, Urgency } from '../streams/remote-pages.ts'
+import type { Download } from './cache.ts'
 import type { BucketContext } from './context.ts'
-import { Downloader, REQUEST_BLOCKS } from './downloader.ts'
-import { BLOCK_BYTES, BLOCK_PAGES, blocksOf, ObjectTable } from './object-format.ts'
+import { Downloader, isSmall } from './downloader.ts'
+import { BLOCK_PAGES, blocksOf, ObjectTable } from './object-format.ts'
+import { ReadAhead, type ReadAheadOptions } from './read-ahead.ts'
+import { ASK_AGAIN_MS, type Reservation } from './reservations.ts'
 import { asBucketError, BucketError } from './store.ts'
 
-/** How long a read waits for a table, and how long for its blocks. */
+/** A read stops waiting when no download of the node has succeeded for `WAIT_MS`, and after `WAITS_MAX` such periods. */
 const WAIT_MS = 3_000
+const WAITS_MAX = 10
 /** A reader whose download found no room in the cache asks again after this time. */
 const NO_ROOM_MS = 100
-const AHEAD_BLOCKS_MAX = 32
-const AHEAD_SEGMENTS_MAX = 8
-/** The partitions that were read within this time share the memory for read-ahead. */
-const ACTIVE_MS = 10_000
 /** A search and the read after it use the same block, so the last few stay decompressed. */
 const DECODED_BLOCKS_MAX = 8
 
-export interface ObjectReaderOptions extends BucketContext {
-  readonly isLocal: (segment: StreamSegment) => boolean
+export interface ObjectReaderOptions extends BucketContext, Pick<ReadAheadOptions, 'isLocal'> {
   readonly onError: (segment: OffloadedSegment, error: BucketError) => void
 }
 
@@ -31,26 +29,41 @@ export class ObjectReader implements RemotePages {
   readonly #options: ObjectReaderOptions
   readonly #downloads: Downloader
   readonly #decoded = new Map<Uint8Array, Uint8Array>()
-  /** For each active partition, the least recently read first: the number of blocks that were read in sequence. */
-  readonly #active = new Map<string, { readonly atMs: number; readonly blocks: number }>()
+  readonly #readAhead: ReadAhead
   #noRoom: Promise<void> | undefined
 
   constructor(options: ObjectReaderOptions) {
     this.#options = options
     this.#downloads = new Downloader(options)
+    this.#readAhead = new ReadAhead(options, this.#downloads)
   }
 
   async read(segment: OffloadedSegment, page: number, count: number): Promise<RemoteRead> {
-    const [bytes, isIntact] = [takeBuffer(count * PAGE_BYTES), new Array<boolean>(count).fill(false)]
     const [first, end] = [Math.floor(page / BLOCK_PAGES), Math.ceil((page + count) / BLOCK_PAGES)]
     const table = await this.#table(segment)
-    if (table instanceof BucketError) return this.#failed(segment, { bytes, isIntact }, [table])
+    if (table instanceof BucketError) return this.#failed(segment, noPages(count), [table])
+    const { reservations } = this.#downloads
+    const reservation = reservations.reserveUrgently(this.#downloads.sizesOf(segment, table, first, end))
+    const release = reservations.use(reservation)
+    try {
+      if (!reservation.isGranted) await this.#waitFor(reservation.granted)
+      if (reservation.isGranted) return await this.#readReserved(segment, table, page, count)
+      return this.#failed(segment, noPages(count), [new BucketError('the downloads of other readers take too long')])
+    } finally {
+      release()
+    }
+  }
+
+  async #readReserved(segment: OffloadedSegment, table: ObjectTable, page: number, count: number): Promise<RemoteRead> {
+    const [first, end] = [Math.floor(page / BLOCK_PAGES), Math.ceil((page + count) / BLOCK_PAGES)]
     const downloads = this.#downloads.blocks(segment, table, first, end)
     // A read that reaches the end of a block is probably part of a replay, unless it is a step of a search.
     if (end - first > 1 || (count > 1 && page + count === Math.min(segment.pages, end * BLOCK_PAGES)))
-      this.#readAhead(segment, end, this.#depthAfter(segment, end - first))
+      this.#readAhead.after(segment, first, end)
+    const results = await this.#resultsOf(downloads)
+    const { bytes, isIntact } = noPages(count)
     const errors: BucketError[] = []
-    for (const [i, stored] of (await this.#resultsOf(downloads)).entries()) {
+    for (const [i, stored] of results.entries()) {
       const start = (first + i) * BLOCK_PAGES
       const [from, to] = [Math.max(page, start), Math.min(page + count, start + BLOCK_PAGES)]
       const pages = stored instanceof BucketError ? stored : await this.#decode(segment, table, first + i, stored)
@@ -71,22 +84,61 @@ export class ObjectReader implements RemotePages {
     return [first, Math.min(segment.pages, first + BLOCK_PAGES)]
   }
 
-  prefetch(segment: OffloadedSegment, offset: number, bytes: number, urgency: Urgency): Promise<void> | undefined {
+  prefetch(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined {
     const downloads = this.#downloads
-    const count = 1 + Math.ceil(bytes / PAYLOAD_BYTES / BLOCK_PAGES)
-    const mayBegin = urgency === 'now' || downloads.hasRoomFor(segment, count)
-    if (!mayBegin && !downloads.has(segment)) return this.#untilRoom()
+    if (urgency === 'now' && isSmall(segment))
+      return this.#inTurn(this.#reserve(segment, read), () => this.#withTable(segment, read, 'reserved'))
+    const mayBegin = urgency === 'now' || downloads.hasRoomFor(segment, blocksFor(read)) || downloads.has(segment)
+    return mayBegin ? this.#withTable(segment, read, urgency) : this.#untilRoom()
+  }
+
+  async begin(segment: OffloadedSegment, read: PlannedRead): Promise<EndOfRead | undefined> {
+    const table = isSmall(segment) ? undefined : await this.#table(segment)
+    if (table instanceof BucketError) return undefined
+    const reservation = this.#reserve(segment, read, table)
+    const release = this.#downloads.reservations.use(reservation)
+    if (!reservation.isGranted) await this.#waitFor(reservation.granted)
+    return (nextPage = segment.pages) => {
+      const end = table === undefined ? blocksOf(segment) : blocksAround(segment, table, read)[1]
+      for (let block = Math.floor(nextPage / BLOCK_PAGES); nextPage < segment.pages && block < end; block++)
+        this.#downloads.mark('current', segment, block)
+      release()
+    }
+  }
+
+  /** The prefetches and the read at one offset share their reservation. */
+  #reserve(segment: OffloadedSegment, read: PlannedRead, table?: ObjectTable): Reservation {
+    const [first, end] = table === undefined ? [] : blocksAround(segment, table, read)
+    const sizes = this.#downloads.sizesOf(segment, table, first, end)
+    return this.#downloads.reservations.reserve(`${read.offset} ${segment.object.key}`, sizes)
+  }
+
+  /** Calls `download` once the reservation is granted. The result is that of `prefetch`. */
+  #inTurn(reservation: Reservation, download: () => Promise<void> | undefined): Promise<void> | undefined {
+    const ifGranted = () => {
+      const pending = reservation.isGranted ? download() : undefined
+      return pending && this.#downloads.reservations.keepDuring(reservation, pending)
+    }
+    if (reservation.isGranted) return ifGranted()
+    return within(this.#options.clock, ASK_AGAIN_MS, reservation.granted).then(ifGranted)
+  }
+
+  /** Downloads the table, and then the blocks of the read. */
+  #withTable(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency | 'reserved'): Promise<void> | undefined {
+    const downloads = this.#downloads
     const blocksIn = (table: Download<ObjectTable>['result']) => {
       if (!(table instanceof ObjectTable)) return undefined
-      const first = table.find((page) => page.offset <= offset)
-      // A record is read whole, however large it is, and a read may take one page more than it needs.
-      const end = Math.min(blocksOf(segment), Math.max(first + count, table.endOfRecords(first) + 2))
+      const [first, end] = blocksAround(segment, table, read)
+      const download = () => {
+        const pending = pendingOf(downloads.blocks(segment, table, first, end))
+        // The segment ends within the read, so the reader needs the following ones next.
+        this.#readAhead.download(segment, end, first + blocksFor(read) - end)
+        return pending
+      }
+      if (urgency === 'now') return this.#inTurn(this.#reserve(segment, read, table), download)
       const isCached = Array.from({ length: end - first }).every((_, i) => downloads.has(segment, first + i))
-      if (!isCached && urgency === 'ifRoom' && !downloads.hasRoomFor(segment, end - first)) return this.#untilRoom()
-      const pending = pendingOf(downloads.blocks(segment, table, first, end))
-      // The segment ends within the read, so the reader needs the following ones next.
-      if (end < first + count) this.#readAhead(segment, end, first + count - end)
-      return pending
+      const mayBegin = urgency === 'reserved' || isCached || downloads.hasRoomFor(segment, end - first)
+      return mayBegin ? download() : this.#untilRoom()
     }
     const table = downloads.table(segment)
     return table.result === undefined ? table.done.then(() => blocksIn(table.result)) : blocksIn(table.result)
@@ -110,14 +162,30 @@ export class ObjectReader implements RemotePages {
 
   async #table(segment: OffloadedSegment): Promise<ObjectTable | BucketError> {
     const [table] = await this.#resultsOf([this.#downloads.table(segment)])
-    this.#downloads.markUsed(segment)
+    this.#downloads.mark('current', segment)
     return table!
   }
 
   async #resultsOf<Value>(downloads: readonly Download<Value>[]): Promise<(Value | BucketError)[]> {
     const pending = pendingOf(downloads)
-    if (pending !== undefined) await within(this.#options.clock, WAIT_MS, pending)
+    if (pending !== undefined) await this.#waitFor(pending)
     return downloads.map(({ result }) => result ?? new BucketError(`the download takes more than ${WAIT_MS} ms`))
+  }
+
+  /** A reader behind many others waits as long as the store keeps sending. */
+  async #waitFor(pending: Promise<void>): Promise<void> {
+    let isOver = false
+    const over = pending.then(() => {
+      isOver = true
+    })
+    for (
+      let [waits, completed] = [0, -1];
+      !isOver && waits < WAITS_MAX && completed < this.#downloads.completed;
+      waits++
+    ) {
+      completed = this.#downloads.completed
+      await within(this.#options.clock, WAIT_MS, over)
+    }
   }
 
   async #decode(
@@ -126,7 +194,7 @@ export class ObjectReader implements RemotePages {
     block: number,
     stored: Uint8Array,
   ): Promise<Uint8Array | BucketError> {
-    this.#downloads.markUsed(segment, block)
+    this.#downloads.mark('used', segment, block)
     const known = this.#decoded.get(stored)
     if (known !== undefined) return known
     // Without this pause, a long read of cached blocks would never yield to the event loop.
@@ -142,34 +210,22 @@ export class ObjectReader implements RemotePages {
       return error
     }
   }
+}
 
-  /** Counts a read, and returns how many blocks to read ahead: as many as were read, within the partition's share. */
-  #depthAfter({ name }: StreamSegment, read: number): number {
-    const [partition, atMs] = [name.split('-', 2).join(), this.#options.clock.now()]
-    for (const [each, last] of this.#active) {
-      if (atMs - last.atMs < ACTIVE_MS) break
-      this.#active.delete(each)
-    }
-    const blocks = read + (this.#active.get(partition)?.blocks ?? 0)
-    this.#active.delete(partition)
-    this.#active.set(partition, { atMs, blocks })
-    return Math.min(blocks, AHEAD_BLOCKS_MAX, Math.ceil(READ_AHEAD_BYTES / BLOCK_BYTES / this.#active.size))
-  }
+function noPages(count: number): { readonly bytes: Uint8Array; readonly isIntact: boolean[] } {
+  return { bytes: takeBuffer(count * PAGE_BYTES), isIntact: new Array<boolean>(count).fill(false) }
+}
 
-  /** Begins the downloads of `depth` blocks from `first` on, which may be in the partition's following segments. */
-  #readAhead(segment: OffloadedSegment, first: number, depth: number, segments = AHEAD_SEGMENTS_MAX): void {
-    const { machine, isLocal } = this.#options
-    const downloads = this.#downloads
-    if (!downloads.hasRoomFor(segment, depth)) return
-    const { result: table } = downloads.table(segment)
-    // A long read-ahead advances by whole requests.
-    const step = depth >= 2 * REQUEST_BLOCKS ? REQUEST_BLOCKS : 1
-    const end = Math.min(blocksOf(segment), first + depth - ((first + depth) % step))
-    if (table instanceof ObjectTable) downloads.blocks(segment, table, first, end)
-    const left = first + depth - blocksOf(segment)
-    const next = left > 0 && segments > 0 ? machine.bucket.segmentAt(segment.name, segment.next) : undefined
-    if (isOffloaded(next) && !isLocal(next)) this.#readAhead(next, 0, left, segments - 1)
-  }
+/** The number of blocks that the read's pages touch. If its first page is unknown, that may be the last of its block. */
+function blocksFor({ page = BLOCK_PAGES - 1, pages }: PlannedRead): number {
+  return Math.ceil(((page % BLOCK_PAGES) + pages) / BLOCK_PAGES)
+}
+
+/** The blocks that the read may need. A record is read whole, however large it is, and perhaps with one more page. */
+function blocksAround(segment: OffloadedSegment, table: ObjectTable, read: PlannedRead): [first: number, end: number] {
+  const first =
+    read.page === undefined ? table.find(({ offset }) => offset <= read.offset) : Math.floor(read.page / BLOCK_PAGES)
+  return [first, Math.min(blocksOf(segment), Math.max(first + blocksFor(read), table.endOfRecords(first) + 2))]
 }
 
 function pendingOf(downloads: readonly Download<unknown>[]): Promise<void> | undefined {

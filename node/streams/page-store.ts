@@ -21,7 +21,7 @@ import { StorageFailedError } from '../storage/errors.ts'
 import { Semaphore } from '../storage/log/semaphore.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
 import { checkPages, type PageRange, pageBytes, rangesOf, type SegmentPage } from './page.ts'
-import type { RemotePages, RemoteRead, Urgency } from './remote-pages.ts'
+import type { PlannedRead, RemotePages, RemoteRead, Urgency } from './remote-pages.ts'
 
 /** The most queries for segment pages that this node has in flight to peers. A peer would drop further queries. */
 export const PULLS_MAX = 3
@@ -136,9 +136,15 @@ export class PageStore {
   }
 
   /** See `RemotePages`. Undefined for a local segment. */
-  prefetch(segment: StreamSegment, offset: number, bytes: number, urgency: Urgency): Promise<void> | undefined {
+  prefetch(segment: StreamSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined {
     const evicted = this.evicted(segment)
-    return evicted && this.#options.remote().prefetch(evicted, offset, bytes, urgency)
+    return evicted && this.#options.remote().prefetch(evicted, read, urgency)
+  }
+
+  /** See `RemotePages`. Undefined for a local segment. */
+  begin(segment: StreamSegment, read: PlannedRead): ReturnType<RemotePages['begin']> | undefined {
+    const evicted = this.evicted(segment)
+    return evicted && this.#options.remote().begin(evicted, read)
   }
 
   /** See `RemotePages`. Undefined for a local segment, and if the search may have to find the end of lost pages. */

@@ -14,8 +14,19 @@ export interface RemoteRead {
 /** `ifRoom` is for blocks that the reader can do without for now: they are downloaded only if the cache has room. */
 export type Urgency = 'now' | 'ifRoom'
 
+/** A read of the record with `offset` and of those after it, which takes about this many `pages`. */
+export interface PlannedRead {
+  readonly offset: number
+  /** The page in which that record begins, if it is known. */
+  readonly page: number | undefined
+  readonly pages: number
+}
+
+/** Ends a read. `nextPage` is where its reader will probably continue. */
+export type EndOfRead = (nextPage?: number) => void
+
 export interface RemotePages {
-  /** Waits for the bucket for a few seconds at most. The download continues after that. */
+  /** Waits for a few seconds at most if the bucket sends nothing. The download continues after that. */
   read(segment: OffloadedSegment, page: number, count: number): Promise<RemoteRead>
   /** Returns a few pages among which the last page that `fits` is. Undefined if the bucket does not tell. */
   narrow(
@@ -23,8 +34,10 @@ export interface RemotePages {
     fits: (page: SegmentPage) => boolean,
   ): Promise<[first: number, end: number] | undefined>
   /**
-   * Begins the download for a read of `bytes` at this offset. Returns undefined if that read would not wait, and
+   * Begins the download for a read, in the reader's turn. Returns undefined if that read would not wait, and
    * otherwise a promise that resolves when the caller should ask again.
    */
-  prefetch(segment: OffloadedSegment, offset: number, bytes: number, urgency: Urgency): Promise<void> | undefined
+  prefetch(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined
+  /** Waits for the reader's turn. What the read downloads then stays in memory until the returned function is called. */
+  begin(segment: OffloadedSegment, read: PlannedRead): Promise<EndOfRead | undefined>
 }

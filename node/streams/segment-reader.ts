@@ -7,7 +7,7 @@ import type { StreamSegment, TimeField } from '../machine/index.ts'
 import { joinPayloads, PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { gapBetween, RecordReader, type StoredRange } from './record.ts'
-import type { Urgency } from './remote-pages.ts'
+import type { PlannedRead, Urgency } from './remote-pages.ts'
 
 /**
  * For this many readers of streams, the page at which the next read continues is cached, which saves a binary search.
@@ -53,7 +53,7 @@ interface Probe {
   readonly isFinal: boolean
 }
 
-type Pages = Pick<PageStore, 'read'> & Partial<Pick<PageStore, 'prefetch' | 'narrow'>>
+type Pages = Pick<PageStore, 'read'> & Partial<Pick<PageStore, 'prefetch' | 'begin' | 'narrow'>>
 
 /**
  * Reads messages from stream segments. A call rejects with Overloaded if its result depends on a missing page that
@@ -82,7 +82,7 @@ export class SegmentReader {
     bytesMax: number,
     urgency: Urgency = 'now',
   ): Promise<void> | undefined {
-    return this.#pages.prefetch?.(segment, offset, bytesMax, urgency)
+    return this.#pages.prefetch?.(segment, plannedRead(offset, bytesMax, this.#positionAt(segment, offset)), urgency)
   }
 
   /**
@@ -91,8 +91,32 @@ export class SegmentReader {
    */
   async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
-    const position = this.#positions.get(positionKey(segment, offset))
+    const position = this.#positionAt(segment, offset)
+    const turn = this.#pages.begin?.(segment, plannedRead(offset, bytesMax, position))
+    const end = turn && (await turn)
     this.#positions.delete(positionKey(segment, offset))
+    let last: StoredRange | undefined
+    try {
+      const read = await this.#read(segment, position, offset, bytesMax, countMax)
+      if ('ranges' in read) last = read.ranges.at(-1)
+      return read
+    } finally {
+      const next = last === undefined ? segment.next : last.offset + last.count
+      end?.(next < segment.next ? this.#positionAt(segment, next)?.page : undefined)
+    }
+  }
+
+  #positionAt(segment: StreamSegment, offset: number): Position | undefined {
+    return this.#positions.get(positionKey(segment, offset))
+  }
+
+  async #read(
+    segment: StreamSegment,
+    position: Position | undefined,
+    offset: number,
+    bytesMax: number,
+    countMax: number,
+  ): Promise<SegmentRead> {
     const known = position && (await this.#readFrom(segment, position, offset, bytesMax, countMax))
     if (known !== undefined) return known
     const { page, nextOffset, isFinal } = await this.#search(segment, (each) => each.offset <= offset)
@@ -122,6 +146,19 @@ export class SegmentReader {
     return offset
   }
 
+  /** Returns the first of the consecutive lost offsets that include `lost`. */
+  async startOfLoss(segment: StreamSegment, lost: number): Promise<number> {
+    await this.#reach(segment)
+    let { offset } = await this.#search(segment, (each) => each.offset <= lost)
+    while (offset < lost) {
+      const read = await this.read(segment, offset, PAYLOAD_BYTES, Number.POSITIVE_INFINITY)
+      const next = 'ranges' in read ? read.ranges.at(-1)!.offset + read.ranges.at(-1)!.count : read.lostUntil
+      if (next > lost) return 'ranges' in read ? lost : offset
+      offset = next
+    }
+    return lost
+  }
+
   /**
    * Reads ranges from the given position on. Returns undefined if a part of the range with `offset` is in a lost page.
    */
@@ -136,7 +173,7 @@ export class SegmentReader {
     let payloads = NO_BYTES
     for (let missingBytes = wholeRecords(bytesMax, recordBytes); first + pages.length < segment.pages; ) {
       const page = first + pages.length
-      const count = Math.min(Math.ceil(missingBytes / PAYLOAD_BYTES) + 1, segment.pages - page)
+      const count = Math.min(pagesFor(missingBytes), segment.pages - page)
       const { bytes, isIntact, isFinal, problem } = await this.#pages.read(segment, page, count)
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
       const added = joinPayloads(bytes, pages.slice(page - first))
@@ -220,6 +257,14 @@ export class SegmentReader {
 function wholeRecords(bytesMax: number, recordBytes: number): number {
   const count = Math.max(1, Math.floor(bytesMax / recordBytes))
   return count > SMALL_RECORDS_MIN ? bytesMax : SIZE_ALLOWANCE * count * recordBytes
+}
+
+function pagesFor(bytes: number): number {
+  return Math.ceil(bytes / PAYLOAD_BYTES) + 1
+}
+
+function plannedRead(offset: number, bytesMax: number, position: Position | undefined): PlannedRead {
+  return { offset, page: position?.page, pages: pagesFor(wholeRecords(bytesMax, position?.recordBytes ?? 1)) }
 }
 
 function joinAndRelease(...parts: Uint8Array[]): Uint8Array {

@@ -1,0 +1,138 @@
+/**
+ * Gives readers their turns at the cache of downloads. A reader reserves all blocks of one read before it downloads any,
+ * and they stay pinned until that read ends. If the reservations have reached their limit, further readers wait in order.
+ *
+ * A reader that polls has no connection to its reservation, which therefore expires unless the reader keeps asking.
+ */
+import { pause } from '../base/clock.ts'
+import { CACHE_BYTES, type DownloadCache, READ_AHEAD_BYTES, type Sizes } from './cache.ts'
+import type { BucketContext } from './context.ts'
+
+/** A reader that waits for its turn is told to ask again after this time. It loses its place after twice as long. */
+export const ASK_AGAIN_MS = 2_000
+/** A granted reservation waits so long for its reader, after the downloads have ended. */
+const UNCLAIMED_MS = 1_000
+const EXPIRY_CHECK_MS = 250
+const RESERVED_BYTES = CACHE_BYTES - READ_AHEAD_BYTES
+
+export interface Reservation {
+  readonly key: string | symbol
+  readonly sizes: Sizes
+  /** Resolves when `isGranted` is set. */
+  readonly granted: Promise<void>
+  readonly grant: () => void
+  isGranted: boolean
+  /** The number of reads and downloads that keep the reservation from expiring. */
+  users: number
+  renewedMs: number
+}
+
+export class Reservations {
+  readonly #context: Pick<BucketContext, 'clock' | 'signal'>
+  readonly #cache: DownloadCache
+  readonly #all = new Map<Reservation['key'], Reservation>()
+  readonly #waiting = new Set<Reservation>()
+  readonly #urgent = new Set<Reservation>()
+  #isExpiring = false
+
+  constructor(context: Pick<BucketContext, 'clock' | 'signal'>, cache: DownloadCache) {
+    this.#context = context
+    this.#cache = cache
+  }
+
+  get hasWaiting(): boolean {
+    return this.#waiting.size + this.#urgent.size > 0
+  }
+
+  /** Renews the reservation with this key, or makes one. A reader whose blocks are all in the cache does not wait. */
+  reserve(key: string, sizes: Sizes): Reservation {
+    const reservation = this.#all.get(key) ?? this.#add(key, sizes, this.#waiting)
+    reservation.renewedMs = this.#context.clock.now()
+    return reservation
+  }
+
+  /**
+   * Reserves blocks ahead of the waiting readers, and beyond their limit. The caller may have a reservation already that
+   * has turned out too small, so it must not wait for those who wait for it.
+   */
+  reserveUrgently(sizes: Sizes): Reservation {
+    return this.#add(Symbol(), sizes, this.#urgent)
+  }
+
+  /** Keeps the reservation during a download, and for its reader afterwards. */
+  async keepDuring(reservation: Reservation, download: Promise<void>): Promise<void> {
+    reservation.users++
+    await download
+    reservation.users--
+    reservation.renewedMs = this.#context.clock.now()
+  }
+
+  /** Keeps the reservation during a read. The returned function ends it, unless it has other users. */
+  use(reservation: Reservation): () => void {
+    reservation.users++
+    return () => {
+      if (--reservation.users > 0) return
+      this.#remove(reservation)
+      this.#grantWaiting()
+    }
+  }
+
+  #add(key: Reservation['key'], sizes: Sizes, queue: Set<Reservation>): Reservation {
+    let grant!: () => void
+    const granted = new Promise<void>((resolve) => {
+      grant = resolve
+    })
+    const reservation = { key, sizes, granted, grant, isGranted: false, users: 0, renewedMs: this.#context.clock.now() }
+    this.#all.set(key, reservation)
+    const isCached = [...sizes.keys()].every((each) => this.#cache.get(each) !== undefined)
+    if (isCached || this.#cache.bytesToPin(sizes) === 0) this.#grant(reservation)
+    else queue.add(reservation)
+    this.#grantWaiting()
+    if (!this.#isExpiring) void this.#expire()
+    return reservation
+  }
+
+  #grantWaiting(): void {
+    if (this.#grantFrom(this.#urgent, CACHE_BYTES)) this.#grantFrom(this.#waiting, RESERVED_BYTES)
+  }
+
+  /** Returns whether the queue is empty now. A reservation that exceeds the limit by itself is granted alone. */
+  #grantFrom(queue: Set<Reservation>, limit: number): boolean {
+    for (const reservation of queue) {
+      const { pinnedBytes } = this.#cache
+      if (pinnedBytes > 0 && pinnedBytes + this.#cache.bytesToPin(reservation.sizes) > limit) return false
+      queue.delete(reservation)
+      this.#grant(reservation)
+    }
+    return true
+  }
+
+  #grant(reservation: Reservation): void {
+    this.#cache.pin(reservation.sizes)
+    reservation.isGranted = true
+    reservation.renewedMs = this.#context.clock.now()
+    reservation.grant()
+  }
+
+  #remove(reservation: Reservation): void {
+    this.#all.delete(reservation.key)
+    this.#waiting.delete(reservation)
+    this.#urgent.delete(reservation)
+    if (reservation.isGranted) this.#cache.unpin(reservation.sizes)
+    reservation.isGranted = false
+  }
+
+  async #expire(): Promise<void> {
+    const { clock, signal } = this.#context
+    this.#isExpiring = true
+    while (this.#all.size > 0 && !signal.aborted) {
+      await pause(clock, EXPIRY_CHECK_MS, signal)
+      for (const each of this.#all.values()) {
+        const limitMs = each.isGranted ? UNCLAIMED_MS : 2 * ASK_AGAIN_MS
+        if (each.users === 0 && clock.now() - each.renewedMs >= limitMs) this.#remove(each)
+      }
+      this.#grantWaiting()
+    }
+    this.#isExpiring = false
+  }
+}
