@@ -44,6 +44,8 @@ export interface PartitionPage {
   readonly ranges: readonly OffsetRange[]
   /** The next offsets, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
+  /** Whether an operator has accepted the loss of `lost`. Protocols that cannot report a gap then pass it. */
+  readonly isLossAccepted?: boolean
   /** Set if the bucket has not supplied the next messages yet. */
   readonly pending?: PendingRead
   /** The messages may be views of this buffer. Their last user may pass it to `releaseBuffer`. */
@@ -51,4 +53,6 @@ export interface PartitionPage {
 }
 
 /** The result of a read with a cursor over all partitions, before its messages are encoded. */
-export interface CursorPage extends Omit<StreamPage, 'messages'>, Pick<PartitionPage, 'messages' | 'buffer'> {}
+export interface CursorPage
+  extends Omit<StreamPage, 'messages'>,
+    Pick<PartitionPage, 'messages' | 'buffer' | 'isLossAccepted'> {}

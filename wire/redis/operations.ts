@@ -227,7 +227,7 @@ export interface Condition {
 
 /**
  * Consecutive stream entries with consecutive Redis ids. `id` is the id of the first entry, and is empty for the marker
- * of a Kafka transaction.
+ * of a Kafka transaction, and for entries whose loss an operator has accepted.
  */
 export type IdRange = readonly [offset: number, count: number, id: string]
 
@@ -248,10 +248,23 @@ export interface SealedIds {
   readonly isFull?: boolean | undefined
 }
 
+/**
+ * The pending entries in segments of offloading streams that the sender has read for a transaction. A claim delivers no
+ * others, since the bucket could fail before the sender has them. Since machine version 7.
+ */
+export interface LoadedOffsets {
+  readonly entries: readonly (readonly [streamId: number, offset: number])[]
+  /** The entries whose loss an operator has accepted. They count as deleted. */
+  readonly lost: LoadedOffsets['entries']
+  /** True if the sender has read as many entries as fit. The operations then end early instead of asking for more. */
+  readonly isFull?: boolean | undefined
+}
+
 export interface RedisTransaction {
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined
+  readonly loaded?: LoadedOffsets | undefined
   /**
    * Set for EXEC. The whole transaction is rejected if one of its writes would fail only because Redis keys are stored
    * as queues and streams here, or would remove entries that an earlier `range` operation has yet to read.

@@ -38,6 +38,13 @@ export interface Entry {
   readonly message: Uint8Array | undefined
 }
 
+/** The sealed entries that a node has read before it sends a pipeline, and keeps until it has built the replies. */
+export interface LoadedEntries {
+  bytes: number
+  /** By the id of their stream, and then by their offset. */
+  readonly streams: Map<number, Map<number, Entry>>
+}
+
 export interface KeyDescription {
   readonly kind: KeyKind
   /**
@@ -185,11 +192,12 @@ export type Need = { readonly name: string; readonly streamId: number } & (
 
 /**
  * Why a Redis transaction was not applied: the condition with the index `unmet` does not hold, the adapter must first
- * provide ids from stream segments (`needs`), or there is an error.
+ * provide ids from stream segments (`needs`) or read other pending entries (`unloaded`), or there is an error.
  */
 export type Stop =
   | { readonly unmet: number }
   | { readonly needs: readonly Need[] }
+  | { readonly unloaded: true }
   | { readonly code: ErrorCode; readonly message: string }
 
 /**

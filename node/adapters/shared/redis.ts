@@ -1,6 +1,6 @@
 /** The node's services for the Redis adapter (wire/redis/operations.ts). */
-import type { RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { Entry, EntryRange, LoadedEntries, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
 
 export interface RedisServices {
   /**
@@ -29,29 +29,39 @@ export interface RedisServices {
   observe(onResult: (sender: { readonly session: number; readonly node: string }, result: PipelineResult) => void): void
   /**
    * Looks up the ids of sealed stream entries that `needs` asks for, which the state machine cannot read itself, and
-   * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction.
+   * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction. The
+   * entries that a group may deliver with these ids are added to `loaded`.
    */
   withIds(
     transaction: RedisTransaction,
     needs: readonly Need[],
     attempt: number,
+    loaded: LoadedEntries,
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
-   * Downloads the offloaded entries that the transactions would deliver again, so that a failure of the bucket changes
-   * nothing. Undefined if there are none. Rejects with MeshError.
+   * Adds the pending entries of offloading streams that the transaction would deliver again to `loaded`, and returns the
+   * transaction with their offsets. Undefined if there are none, or if earlier transactions of the pipeline have filled
+   * `loaded`: the pipeline then stops before this one. Rejects with MeshError.
    */
-  preload(transactions: readonly RedisTransaction[]): Promise<void> | undefined
+  withPending(
+    transaction: RedisTransaction,
+    attempt: number,
+    loaded: LoadedEntries,
+    isFirst: boolean,
+  ): Promise<RedisTransaction> | undefined
   /**
    * Reads the bodies of a result's messages from the log. The log may have dropped removed messages unless the result
    * is pinned. `onBytes` gets the size of each message, and may throw to end the read. Rejects with MeshError.
    */
   messagesAt(logRanges: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
   /**
-   * Reads the Redis entries in each of these stream ranges, from the log or from stream segments. Pinning, `onBytes`
-   * and errors are as for `messagesAt`.
+   * Reads the Redis entries in each of these stream ranges, from `loaded`, the log or stream segments. Pinning,
+   * `onBytes` and errors are as for `messagesAt`. Entries whose loss an operator has accepted are left out.
    */
-  entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
+  entriesOf(ranges: readonly EntryRange[], loaded: LoadedEntries, onBytes?: (bytes: number) => void): Promise<Entry[][]>
+  /** Returns the rest of a range without the entries at its next offsets whose loss an operator has accepted. */
+  pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest>
   /**
    * Calls `onChange` when a list may have a new message, or a stream has changed. The call comes while the machine
    * applies a log entry, so the callback must only note the change. A name can have one watcher at a time. Returns a

@@ -68,6 +68,11 @@ interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges' | 'buffer'> {
   readonly isLost?: boolean
 }
 
+export interface AcceptedLoss {
+  readonly offset: number
+  readonly lostUntil: number
+}
+
 export class PartitionReader {
   readonly #options: PartitionReaderOptions
   /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
@@ -144,7 +149,13 @@ export class PartitionReader {
     // and retry if the new plan begins elsewhere.
     if (startOf(makePlan()) !== startOf(plan)) return this.readPlanned(stream, makePlan, bytesMax, codecs)
     if (!isLost) throw messagesMissingError(stream)
-    return { ...page, plan, lost: missing }
+    const isLossAccepted = plan.sealed !== undefined && this.isLossAccepted(plan.sealed.segment)
+    return { ...page, plan, lost: missing, ...(isLossAccepted && { isLossAccepted }) }
+  }
+
+  /** Whether an operator has accepted the loss of whatever the segment's object lacks. */
+  isLossAccepted({ name }: StreamSegment): boolean {
+    return this.#options.replica.machine.bucket.segment(name)?.object?.isLost === true
   }
 
   /**
@@ -169,9 +180,10 @@ export class PartitionReader {
 
   /**
    * Yields the stored ranges of messages at the offsets `first` to `end` (exclusive) of a stream segment. The caller
-   * must have pinned the segment, so that its file is not deleted meanwhile.
+   * must have pinned the segment, so that its file is not deleted meanwhile. Rejects with OffsetGone at lost messages,
+   * unless their loss was accepted.
    */
-  async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange> {
+  async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange | AcceptedLoss> {
     const size = decodedBytesOf(segment) / (segment.next - segment.first)
     for (let offset = first; offset < end; ) {
       const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
@@ -181,6 +193,11 @@ export class PartitionReader {
         bytesMax: bytes,
         countMax: end - offset,
       })
+      if (!('ranges' in read) && this.isLossAccepted(segment)) {
+        yield { offset, lostUntil: read.lostUntil }
+        offset = read.lostUntil
+        continue
+      }
       if (!('ranges' in read)) {
         // The pages are missing. If the segment has left the state, that is no damage: a node that is short of disk
         // space deletes the files of removed segments even while a read has them pinned.

@@ -116,7 +116,7 @@ export class StreamReads {
       throw new MeshError('Overloaded', `the bucket has not sent the next messages of the stream '${name}' yet`)
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
     const { offsets, gap = page.lost, searched, ranges } = page.plan
-    if (gap !== undefined) return gapAt(offsets, gap)
+    if (gap !== undefined) return { ...gapAt(offsets, gap), ...(page.isLossAccepted && { isLossAccepted: true }) }
     if (searched === undefined) return pageOf(offsets, page)
     if (page.messages.length < ranges.length) return { ...pageOf(offsets, page), isAtEnd: false }
     return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }
@@ -203,7 +203,10 @@ function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
  * Encodes the answer to the SDK's query `readStream`, without copying the messages. Its value is a `StreamPage`, which
  * has the messages as one deliver frame.
  */
-export function encodePageAnswer(id: number, { messages, buffer: _, ...page }: CursorPage): ByteParts {
+export function encodePageAnswer(
+  id: number,
+  { messages, buffer: _, isLossAccepted: __, ...page }: CursorPage,
+): ByteParts {
   if (messages.length === 0) return [encodeSessionFrame(FrameKind.answer, { id, value: page })]
   const value: StreamPage = { ...page, messages: new Uint8Array(0) }
   return [Uint8Array.of(FrameKind.answer), ...encodeEndingWith({ id, value }, encodeDeliverFrame(0, 0, 0, messages))]

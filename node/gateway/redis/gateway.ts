@@ -3,11 +3,12 @@
  * messages.
  */
 import { MeshError } from '../../../wire/errors.ts'
-import type { RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { Entry, EntryRange, LoadedEntries, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import { pause } from '../../base/clock.ts'
 import type { Machine, StreamSegment } from '../../machine/index.ts'
 import type { PartitionReader, PartitionReaderOptions } from '../queries/partition-reader.ts'
+import { LOADED_BYTES, loadPending } from './loaded-entries.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
@@ -16,6 +17,8 @@ const GAP_INDEX_WAIT_MS = 30_000
 const GAP_INDEX_POLL_MS = 50
 /** Ranges of a rewritten segment are read together if at most this many offsets lie between them. */
 const RANGE_DISTANCE_MAX = 64
+/** Each further attempt of a claim loads this many more entries, since other consumers claim the first ones meanwhile. */
+const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
@@ -95,7 +98,11 @@ export class RedisGateway {
     }
   }
 
-  async entriesOf(ranges: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
+  async entriesOf(
+    ranges: readonly EntryRange[],
+    loaded: LoadedEntries,
+    onBytes?: (bytes: number) => void,
+  ): Promise<Entry[][]> {
     const logged = await this.messagesAt(
       ranges.flatMap(({ logRange }) => logRange ?? []),
       onBytes,
@@ -114,25 +121,44 @@ export class RedisGateway {
         continue
       }
       const isReversed = adjacent[0]!.offset > adjacent.at(-1)!.offset
-      const sealed = await this.#sealed.entries(segment as StreamSegment, isReversed ? adjacent.reverse() : adjacent)
+      const sealed = await this.#sealed.entries(
+        segment as StreamSegment,
+        isReversed ? adjacent.reverse() : adjacent,
+        loaded,
+      )
       for (const entries of isReversed ? sealed.reverse() : sealed) {
-        for (const { message } of entries) onBytes?.(message!.length)
+        for (const { message } of entries) onBytes?.(message?.length ?? 0)
         all.push(entries)
       }
     }
     return all
   }
 
-  preload(transactions: readonly RedisTransaction[]): Promise<void> | undefined {
+  async pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest> {
+    const partition = this.#replica.machine.redis.partitionOf(name, rest[0])
+    return partition === undefined ? rest : await this.#sealed.pastLoss(partition, rest, isReversed)
+  }
+
+  withPending(
+    transaction: RedisTransaction,
+    attempt: number,
+    loaded: LoadedEntries,
+    isFirst: boolean,
+  ): Promise<RedisTransaction> | undefined {
     const { machine } = this.#replica
-    const entries = machine.bucket.current && machine.redis.offloadedRedeliveries(transactions, this.#replica.wallNow())
-    return entries?.length ? this.#sealed.preload(entries) : undefined
+    if (machine.bucket.current === undefined || (!isFirst && loaded.bytes >= LOADED_BYTES)) return undefined
+    const operations = machine.redis.entriesToLoad(transaction, this.#replica.wallNow(), attempt * EXTRA_PENDING)
+    const segments = new Set(operations.flatMap(({ entries }) => entries.map(({ segment }) => segment)))
+    if (segments.size === 0) return undefined
+    const loading = this.pins.during([...segments], () => loadPending(this.#reader, operations, loaded))
+    return loading.then((offsets) => ({ ...transaction, loaded: offsets }))
   }
 
   async withIds(
     transaction: RedisTransaction,
     needs: readonly Need[],
     attempt: number,
+    loaded: LoadedEntries,
     signal: AbortSignal,
   ): Promise<RedisTransaction> {
     const sealed = new Map(transaction.sealed?.map((each) => [each.streamId, each]))
@@ -146,7 +172,10 @@ export class RedisGateway {
       if (partition === undefined) continue
       const segments = [...partition.segments]
       const known = sealed.get(streamId) ?? { streamId, offsets: [], runs: [] }
-      sealed.set(streamId, await this.pins.during(segments, () => this.#sealed.meet(need, partition, known, attempt)))
+      sealed.set(
+        streamId,
+        await this.pins.during(segments, () => this.#sealed.meet(need, partition, known, attempt, loaded)),
+      )
     }
     return { ...transaction, sealed: [...sealed.values()] }
   }

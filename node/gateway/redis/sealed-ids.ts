@@ -2,14 +2,14 @@
  * Reads Redis stream entries and their ids from segment files. The state machine cannot read those files, so this also
  * looks up the ids and offsets of sealed entries that it needs to apply a Redis transaction.
  */
-import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
-import type { IdRange, SealedIds } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, Need } from '../../../wire/redis/results.ts'
+import type { IdRange, RangeRest, SealedIds } from '../../../wire/redis/operations.ts'
+import type { Entry, EntryRange, LoadedEntries, Need } from '../../../wire/redis/results.ts'
 import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { PartitionReader } from '../queries/partition-reader.ts'
+import { keep, LOADED_BYTES, loadedIn } from './loaded-entries.ts'
 
 const READ_BYTES_MAX = 512 * 1024
 /**
@@ -24,15 +24,15 @@ const SEARCH_BYTES_PER_ID = 1024
 const REMEMBERED_MAX = 65_536
 /**
  * A Redis transaction that reads sealed entries is sent with this many more entry ids than it needs now, since other
- * consumers may advance the Redis group before the transaction is applied.
+ * consumers may advance the Redis group before the transaction is applied. These entries end after
+ * `READ_BYTES_MAX` bytes, since they are read and kept too.
  */
 const EXTRA_IDS = 64
 /**
- * Once a Redis transaction carries this many ids of one stream, or ids for `BYTES_MAX` bytes of entries, it gets only
- * `EXTRA_IDS` more ids each time that the machine asks for further ones.
+ * Once a Redis transaction carries this many ids of one stream, or ids for `LOADED_BYTES` bytes of entries, it gets only
+ * a few more ids each time that the machine asks for further ones.
  */
 const IDS_MAX = 30_000
-const BYTES_MAX = 2 * limits.returnedBytesMax
 
 type Partition = NonNullable<ReturnType<Machine['redis']['partitionOf']>>
 
@@ -41,21 +41,29 @@ export class SealedReads {
   readonly #reader: PartitionReader
   /** The cached offsets of Redis stream entries, by stream and entry id, in the order in which they were cached. */
   readonly #offsets = new Map<string, number>()
-  /** The total size of the entries in each range of ids that was given to a transaction. */
-  readonly #bytes = new WeakMap<IdRange, number>()
 
   constructor(segments: () => SegmentReader, reader: PartitionReader) {
     this.#segments = segments
     this.#reader = reader
   }
 
-  /** Reads the entries of each of these ranges, which must be in ascending order. */
-  async entries(segment: StreamSegment, wanted: readonly EntryRange[]): Promise<Entry[][]> {
+  /**
+   * Reads the entries of each of these ranges, which must be in ascending order. An entry whose loss was accepted is
+   * left out, or counts as deleted if it is pending.
+   */
+  async entries(segment: StreamSegment, wanted: readonly EntryRange[], loaded: LoadedEntries): Promise<Entry[][]> {
+    const known = wanted.map((range) => loadedIn(loaded, range))
+    if (known.every((each) => each !== undefined)) {
+      for (const [number, each] of known.entries())
+        for (const [i, { id }] of each.entries()) this.#remember(segment, id, wanted[number]!.offset + i)
+      return known
+    }
     const entries = wanted.map((): Entry[] => [])
     const endOf = ({ offset, count }: Pick<EntryRange, 'offset' | 'count'>) => offset + count
     const [first, last] = [wanted[0]!, wanted.at(-1)!]
     let number = 0
     for await (const range of this.#reader.pinnedRanges(segment, first.offset, endOf(last))) {
+      if ('lostUntil' in range) continue
       const end = range.isMarker ? 0 : Math.min(endOf(last), endOf(range))
       for (let offset = Math.max(first.offset, range.offset); offset < end; offset++) {
         while (offset >= endOf(wanted[number]!)) number++
@@ -65,33 +73,36 @@ export class SealedReads {
         this.#remember(segment, id, offset)
       }
     }
+    for (const [i, { id, count }] of wanted.entries())
+      if (id !== undefined && count === 1 && entries[i]!.length === 0) entries[i]!.push({ id, message: undefined })
     return entries
   }
 
-  /** Reads these entries, as far as they fit into a reply, so that the bucket's cache has them. Rejects as the reader does. */
-  async preload(entries: readonly { readonly segment: StreamSegment; readonly offset: number }[]): Promise<void> {
-    let [last, bytes] = [{ name: '', offset: 0, count: 0 }, 0]
-    for (const { segment, offset } of entries) {
-      if (bytes >= BYTES_MAX) return
-      if (segment.name === last.name && offset >= last.offset && offset < last.offset + last.count) continue
+  /** Moves the edge at which the rest of an XRANGE or XREVRANGE continues past the entries whose loss was accepted. */
+  async pastLoss(partition: Partition, [streamId, first, end]: RangeRest, isReversed: boolean): Promise<RangeRest> {
+    while (first < end) {
+      const offset = isReversed ? end - 1 : first
+      const segment = partition.segments.find(({ first, next }) => first <= offset && offset < next)
+      if (segment === undefined || !this.#reader.isLossAccepted(segment)) break
       const read = await this.#segments().read(segment, offset, 1, 1)
-      if (!('ranges' in read))
-        throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are lost`)
-      last = { ...read.ranges[0]!, name: segment.name }
-      bytes += read.buffer.length
+      if ('ranges' in read) break
+      if (isReversed) end = Math.max(first, await this.#segments().startOfLoss(segment, offset))
+      else first = Math.min(end, read.lostUntil)
     }
+    return [streamId, first, end]
   }
 
   /**
    * Looks up in the segments what the state machine lacked to apply a Redis transaction (`need`): the offsets of given
    * entry ids, or the ids from a given offset on. Returns `known` with these added. Each further `attempt` doubles the
-   * number of ids.
+   * number of ids. The entries with these ids are added to `loaded`.
    */
   async meet(
     need: Exclude<Need, { gapIndex: true }>,
     partition: Partition,
     known: SealedIds,
     attempt: number,
+    loaded: LoadedEntries,
   ): Promise<SealedIds> {
     const [segments, { indexedEnd }] = [[...partition.segments], partition]
     if ('ids' in need) {
@@ -99,33 +110,40 @@ export class SealedReads {
       return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
     }
     const ranges = new Map(known.runs.map((range) => [range[0], range]))
-    let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
-    let bytes = known.runs.reduce((sum, range) => sum + (this.#bytes.get(range) ?? 0), 0)
+    let ids = known.runs.reduce((sum, [, count, id]) => sum + (id === '' ? 1 : count), 0)
+    const wasFull = known.isFull || loaded.bytes >= LOADED_BYTES
     const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
-    const count = known.isFull ? EXTRA_IDS : wanted
+    const count = wasFull ? Math.min(EXTRA_IDS, 2 ** attempt) : wanted
     // The machine skips indexed gaps by itself, so they neither count nor need ids.
     const entriesEnd =
       need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
-    const end = Math.max(need.offset + count, entriesEnd)
-    const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
+    let [offset, end] = [need.offset, Math.max(need.offset + count, entriesEnd)]
+    let [bytesLeft, needed] = [wasFull ? READ_BYTES_MAX : LOADED_BYTES - loaded.bytes, need.count]
     for (const segment of segments) {
-      if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
-      for await (const range of this.#reader.pinnedRanges(
-        segment,
-        Math.max(need.offset, segment.first),
-        Math.min(end, segment.next),
-      )) {
-        if (ranges.has(range.offset) || (range.isMarker && range.offset + range.count <= indexedEnd)) continue
-        const provided: IdRange = [range.offset, range.count, range.isMarker ? '' : idText(idAt(range, range.offset))]
-        const size = range.messages!.reduce((sum, { length }) => sum + length, 0)
-        ranges.set(range.offset, provided)
-        this.#bytes.set(provided, size)
-        ids += range.count
-        bytes += size
-        if (bytes >= bytesMax) break
+      if (segment.next <= offset) continue
+      offset = Math.max(offset, segment.first)
+      while (offset < Math.min(end, segment.next) && bytesLeft > 0 && ranges.size < IDS_MAX * 2) {
+        for await (const range of this.#reader.pinnedRanges(segment, offset, Math.min(end, segment.next))) {
+          if ('lostUntil' in range) {
+            for (const run of runsWithoutIds(range.offset, range.lostUntil)) ranges.set(run[0], run)
+            end += range.lostUntil - range.offset
+            offset = range.lostUntil
+            continue
+          }
+          offset = range.offset + range.count
+          if (ranges.has(range.offset) || (range.isMarker && offset <= indexedEnd)) continue
+          ranges.set(range.offset, [range.offset, range.count, range.isMarker ? '' : idText(idAt(range, range.offset))])
+          ids += range.isMarker ? 1 : range.count
+          if (range.isMarker) continue
+          for (let at = range.offset; at < offset; at++) keep(loaded, need.streamId, range, at)
+          bytesLeft -= range.messages!.reduce((sum, { length }) => sum + length, 0)
+          if (needed > 0 && needed <= range.count) bytesLeft = Math.min(bytesLeft, READ_BYTES_MAX * 2 ** attempt)
+          needed -= range.count
+          if (bytesLeft <= 0) break
+        }
       }
     }
-    const isFull = ids >= IDS_MAX || bytes >= BYTES_MAX
+    const isFull = wasFull || ids >= IDS_MAX || loaded.bytes >= LOADED_BYTES
     return { ...known, runs: [...ranges.values()].sort((a, b) => a[0] - b[0]), isFull }
   }
 
@@ -145,8 +163,8 @@ export class SealedReads {
   }
 
   /**
-   * Finds the offsets of all `ids`, which must be sorted, in one binary search of the segments. Damaged entries count
-   * as lower than every id, so that they do not keep readers from the later entries.
+   * Finds the offsets of all `ids`, which must be sorted, in one binary search of the segments. An id that may be that
+   * of a lost entry gets the offset after the loss, so that it does not keep readers from the later entries.
    */
   async #search(
     segments: readonly StreamSegment[],
@@ -158,10 +176,20 @@ export class SealedReads {
     if (low >= high || ids.length === 0) return
     const within = (part: readonly bigint[], first: number, end: number) =>
       this.#search(segments, part, [first, Math.floor((first + end) / 2), end], found)
-    const segment = segments.findLast(({ first }) => first <= middle)!
     const bytes = Math.min(READ_BYTES_MAX, SEARCH_BYTES_PER_ID * ids.length)
-    const read = await this.#segments().read(segment, middle, bytes, high - middle)
-    if (!('ranges' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
+    const readAt = (at: number) =>
+      this.#segments().read(segments.findLast(({ first }) => first <= at)!, at, bytes, high - at)
+    let [offset, read] = [middle, await readAt(middle)]
+    while (!('ranges' in read) && offset < high) {
+      offset = Math.min(high, Math.max(offset + 1, read.lostUntil))
+      if (offset < high) read = await readAt(offset)
+    }
+    const searchBelow = async (part: readonly bigint[], end: number) => {
+      await within(part, low, Math.min(middle, end))
+      for (const id of offset > middle ? part : []) if (found.get(id)! >= middle) found.set(id, end)
+    }
+    if (!('ranges' in read)) return searchBelow(ids, high)
+    const segment = segments[0]!
     const [first, last] = [read.ranges[0]!, read.ranges.at(-1)!]
     const firstId = idAt(first, first.offset)
     const lower = ids.filter((id) => id < firstId)
@@ -174,7 +202,7 @@ export class SealedReads {
         if (id >= rangeId) this.#remember(segment, id, found.get(id)!)
       }
     }
-    await within(lower, low, first.offset)
+    await searchBelow(lower, first.offset)
     await within(ids.slice(i), last.offset + last.count, high)
   }
 
@@ -186,6 +214,12 @@ export class SealedReads {
     }
     this.#offsets.set(keyOf(segment, id), offset)
   }
+}
+
+/** The machine passes these offsets as it does the markers of transactions. */
+function* runsWithoutIds(first: number, end: number): Iterable<IdRange> {
+  for (let offset = first; offset < end; offset += limits.frameMessagesMax)
+    yield [offset, Math.min(limits.frameMessagesMax, end - offset), '']
 }
 
 /**

@@ -259,6 +259,11 @@ const firstVersions = {
    * replaced by a replica, and its name may have underscores. An object whose loss was accepted may be borrowed.
    */
   hasClaims: 7,
+  /**
+   * A Redis claim, or a read of pending entries, delivers sealed entries of an offloading stream only if its sender has
+   * read them already. Pending entries whose loss was accepted count as deleted.
+   */
+  redeliversLoadedEntries: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

@@ -21,6 +21,7 @@ import { audited } from './audit.ts'
 import { capacityRejection } from './checks/capacity.ts'
 import { stopOf } from './checks/check.ts'
 import { Growth } from './checks/growth.ts'
+import { lacksEntries, loadedFor } from './checks/redeliveries.ts'
 import { strictRejection } from './checks/strict.ts'
 import { messagesOf } from './checks/validate.ts'
 import { workOf } from './checks/work.ts'
@@ -85,7 +86,7 @@ export function applyTransactions(
     if (context.routing <= 0 || context.commandWork <= 0) break
     const { operations, sealed = [] } = transaction
     for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
-    const budget = new ByteBudget()
+    const [budget, loaded] = [new ByteBudget(), loadedFor(state, transaction)]
     const scope: groups.GroupScope = {
       state,
       session,
@@ -95,6 +96,7 @@ export function applyTransactions(
       frame,
       message,
       budget,
+      loaded,
       pushed: [],
     }
     const work = workOf(state, transaction)
@@ -105,6 +107,7 @@ export function applyTransactions(
         ? tooLarge
         : (stopOf(scope, transaction) ?? strictRejection(scope, transaction) ?? growth.rejection())
     if (stop !== undefined) return { results, stop }
+    if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { results, stop: { unloaded: true } }
     if (growth.ids > context.spareIds) break
     const full = capacityRejection(scope, operations)
     if (full !== undefined) return { results, stop: { code: full.code, message: full.message } }

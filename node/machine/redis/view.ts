@@ -12,7 +12,7 @@ import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { needsOf } from './checks/needs.ts'
-import { type OffloadedEntry, offloadedRedeliveries } from './checks/redeliveries.ts'
+import { entriesToLoad, type Redelivered } from './checks/redeliveries.ts'
 import { nextPopped } from './checks/taken-elements.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
@@ -91,8 +91,8 @@ export class RedisView {
       : "a store or a stream with the retention 'latest'"
   }
 
-  offloadedRedeliveries(transactions: readonly RedisTransaction[], wallMs: number): OffloadedEntry[] {
-    return [...offloadedRedeliveries(this.#state, this.#now(wallMs).nowMs, transactions)]
+  entriesToLoad(transaction: RedisTransaction, wallMs: number, extra = 0): Redelivered[] {
+    return [...entriesToLoad(this.#state, this.#now(wallMs).nowMs, transaction, extra)]
   }
 
   needsOf(transaction: RedisTransaction): Need[] {

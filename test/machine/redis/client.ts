@@ -74,7 +74,7 @@ export class RandomRedisClient {
     for (;;) {
       const complete = { ...transaction, sealed: [...provided.values()] }
       const [need] = this.#machine.redis.needsOf(complete)
-      if (need === undefined) return complete
+      if (need === undefined) return this.#withLoaded(complete)
       const { streamId } = need
       const [runs, known] = [this.sealed.get(streamId)!, provided.get(streamId) ?? { streamId, offsets: [], runs: [] }]
       provided.set(streamId, known)
@@ -88,6 +88,18 @@ export class RandomRedisClient {
         }
       } else known.runs = runs.map((run) => [run.offset, run.count, isMarker(run) ? '' : idText(idAt(run, run.offset))])
     }
+  }
+
+  /** Loads all sealed entries of the offloading streams, and calls every fifth one lost. */
+  #withLoaded(transaction: RedisTransaction): RedisTransaction {
+    const streams = new Set(transaction.operations.map(({ name }) => this.#machine.streams.metadata(name)))
+    const entries = [...streams].flatMap((stream) =>
+      (stream?.offload ? (this.sealed.get(stream.id) ?? []) : []).flatMap(({ offset, count }) =>
+        Array.from({ length: count }, (_, i) => [stream!.id, offset + i] as const),
+      ),
+    )
+    const lost = entries.filter(([, offset]) => offset % 5 === 0)
+    return entries.length === 0 ? transaction : { ...transaction, loaded: { entries, lost } }
   }
 
   transaction(): RedisTransaction {

@@ -6,7 +6,7 @@ import { messagePosition } from '../../../node/machine/entry/entry.ts'
 import { idAt, type StreamSegment } from '../../../node/machine/index.ts'
 import { MessageReader } from '../../../node/replica/body-reader.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { Operation } from '../../../wire/redis/operations.ts'
+import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { EntryRange, LogRange, Result } from '../../../wire/redis/results.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -56,9 +56,12 @@ it('Operations give the results of the model, through checkpoints, seals and com
     const [random, model, { world, client: sender }] = [new Chooser(seed), new RedisModel(), scene()]
     const { machine } = world
     const [client, moves] = [new RandomRedisClient(random, machine, NAMES), new Moves()]
+    const offload = random.chance(0.5) || undefined
+    if (offload) sender.control({ type: 'setBucket', url: 's3://one' })
     for (let step = 0; step < 120; step++) {
       if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
-        sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
+        const settings = { retention: {}, segmentBytes: limits.segmentBytesMin, ...(offload && { offload }) }
+        sender.control({ type: 'declareStream', stream: 's', ...settings })
         // The declaration of another protocol ends the TTL.
         model.keys.get('s')!.untilMs = Infinity
       }
@@ -159,6 +162,68 @@ function expectMessagesInLog({ machine, entries }: World, { keys }: RedisModel, 
     expectEqual(new MessageReader().read({ index, term: 1, type: 0, data } as never, position, 1)?.message.length, 600)
   }
 }
+
+it('In an offloading stream, groups get only the sealed entries that the sender has loaded, and drop lost ones', () => {
+  const seen = new Set<string>()
+  const property = fc.property(fc.noBias(fc.nat()), (seed) => {
+    const [random, { world, client: sender }] = [new Chooser(seed), scene()]
+    const { machine } = world
+    const client = new RandomRedisClient(random, machine, { ...NAMES, streams: ['s'] })
+    const apply = (transaction: RedisTransaction) => {
+      const frame = pipelineFrame(sender, [transaction], 3_000)
+      sender.sequence += frame.topics.length
+      const effects = world.apply(frame)
+      client.learn(effects)
+      return pipelineResultOf(effects)!
+    }
+    sender.control({ type: 'setBucket', url: 's3://one' })
+    world.apply({ kind: 'node', command: { type: 'folderChosen', folder: 'f' } })
+    sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: 16_384, offload: true })
+    for (const group of ['g', 'h'])
+      apply({ operations: [{ type: 'createGroup', name: 's', group, after: '0-0', creates: false }] })
+    for (let step = 0; step < 300; step++) {
+      world.timeMs += random.oneOf(0, 1, 40)
+      for (const { name, pages } of [...machine.bucket.unoffloaded()].slice(1).map(({ segment }) => segment)) {
+        const key = `f/${name}.1`
+        world.apply({ kind: 'node', command: { type: 'offloaded', bucket: 'one', key, pages, bytes: 1 } })
+        if (random.chance(0.5)) sender.control({ type: 'acceptObjectLoss', key })
+      }
+      const drawn = client.transaction().operations.filter(({ type }) => !/delete|expire|trim/.test(type))
+      const complete = client.withIds({ operations: drawn })
+      const isPredicted = random.chance(0.5)
+      const entries = isPredicted
+        ? machine.redis
+            .entriesToLoad(complete, world.timeMs + WALL_AHEAD_MS)
+            .flatMap(({ streamId, entries }) => entries.map(({ offset }) => [streamId, offset] as const))
+        : (complete.loaded?.entries.filter(() => random.chance(0.6)) ?? [])
+      const loaded = { entries, lost: complete.loaded?.lost ?? [], isFull: !isPredicted && random.chance(0.3) }
+      const { results, stop } = apply({ ...complete, loaded })
+      if (stop !== undefined && 'unloaded' in stop) {
+        expect(isPredicted).toBe(false)
+        seen.add('unloaded')
+      }
+      client.note(complete, results[0] ?? [])
+      const has = (places: typeof loaded.lost, offset: number) => places.some((place) => place[1] === offset)
+      const runs = complete.sealed!.flatMap(({ runs }) => runs)
+      for (const [i, result] of results[0]?.entries() ?? []) {
+        const operation = drawn[i]!
+        const delivers = operation.type === 'retake' || ('delivers' in operation && operation.delivers)
+        for (const { offset, segment } of delivers && 'ranges' in result ? result.ranges : []) {
+          if (segment === undefined) continue
+          const isLossAccepted = (segment as StreamSegment).object?.isLost === true
+          expect(has(entries, offset) || runs.some(([at, count]) => at <= offset && offset < at + count)).toBe(true)
+          expect(has(loaded.lost, offset) && isLossAccepted).toBe(false)
+          seen.add(operation.type).add(isLossAccepted ? 'intact in a damaged object' : 'intact')
+          if (has(loaded.lost, offset)) seen.add('lost only for the sender')
+        }
+      }
+    }
+    expectEqual(machine.inspect(brokenInvariants), [])
+  })
+  fc.assert(property, { numRuns: Math.max(5, runs(5)), endOnFailure: true })
+  const cases = ['unloaded', 'retake', 'claim', 'claimIdle', 'intact in a damaged object', 'lost only for the sender']
+  expect([...seen]).toEqual(expect.arrayContaining(cases))
+})
 
 it('Pipelines among all other features break no invariant, and restarts change nothing', () => {
   const seen = new Set<unknown>()

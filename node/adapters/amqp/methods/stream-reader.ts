@@ -97,7 +97,7 @@ export class StreamReader {
     }
     for (;;) {
       const page = await this.#page(0)
-      if (page.gap === undefined) return this.#take(page)
+      if (page.gap === undefined || page.isLossAccepted) return this.#take(page)
       const [gone, isRemoved] = [page.gap[0], await this.#isRemoved(page.gap)]
       // As in RabbitMQ, a consumer whose start has been removed begins at the oldest message.
       if (!isRemoved || this.#offsets[gone] === OLDEST_OFFSET) throw this.#gapError(page.gap, isRemoved)
@@ -105,10 +105,13 @@ export class StreamReader {
     }
   }
 
-  /** Returns the next messages, or none after `WAIT_MS`. Rejects with AmqpError 406 if they are removed or lost. */
+  /**
+   * Returns the next messages, or none after `WAIT_MS`. Rejects with AmqpError 406 if they are removed or lost, unless
+   * an operator has accepted the loss.
+   */
   async next(): Promise<StreamMessage[]> {
     const page = await this.#page(WAIT_MS)
-    if (page.gap !== undefined) throw this.#gapError(page.gap, await this.#isRemoved(page.gap))
+    if (page.gap !== undefined && !page.isLossAccepted) throw this.#gapError(page.gap, await this.#isRemoved(page.gap))
     return this.#take(page)
   }
 
@@ -182,6 +185,7 @@ export class StreamReader {
       }
       offsets[number] = first + count
     }
+    if (page.gap !== undefined) offsets[page.gap[0]] = page.gap[1] + page.gap[2]
     this.#offsets = offsets
     this.#pageBytes = bytes.length + MESSAGE_OVERHEAD_BYTES * rows.length
     // A store's tombstones (empty messages that mark deleted keys) are left out, since AMQP cannot express them.

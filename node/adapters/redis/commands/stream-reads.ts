@@ -72,7 +72,7 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
         for (const entry of isReversed ? part.reverse() : part) entries.push(entry)
       const max = maxOf((needsLastEntry ? 1 : count) - entries.length)
       if (page.rest === undefined || max === 0 || (mayEndEarly && size.bytes > REPLY_BYTES_MAX / 4)) break
-      page = reads.one({ ...operation, max, rest: page.rest })
+      page = reads.one({ ...operation, max, rest: await reads.pastLoss(name, page.rest, isReversed) })
     }
     if (needsLastEntry) return { entries: entries.slice(0, count), lastId: entries[0]?.id ?? 0n, version }
     return { entries, lastId, version }

@@ -24,7 +24,7 @@ import { errorOf, wrongType } from '../errors.ts'
 import { nameOf } from '../names.ts'
 import { denialOf } from '../permissions.ts'
 import { type PlannedAnswer, Planner, type Step } from './planner.ts'
-import { Reads, ReplyTooLarge } from './reads.ts'
+import { noEntries, Reads, ReplyTooLarge } from './reads.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
 import type { SharedOutcome } from './shared-pipelines.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
@@ -301,17 +301,18 @@ export class Executor {
     const isEmpty = steps.every(({ operations, conditions }) => operations.length + conditions.length === 0)
     if (!writes && !isEmpty) await reads.catchUp()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      if (attempt > 0 || reads.loaded.streams.size > 0) reads.loaded = noEntries()
       for (const step of steps) {
         if (attempt > 0) step.transaction = withoutIdRanges(step.transaction)
         const needs = reads.view.needsOf(step.transaction)
-        if (needs.length === 0) continue
-        step.transaction = await withSealedIds(redis, reads.view, step.transaction, needs, attempt, this.#output.signal)
+        if (needs.length > 0)
+          step.transaction = await withSealedIds(redis, reads, step.transaction, needs, attempt, this.#output.signal)
+        const loading = redis.withPending(step.transaction, attempt, reads.loaded, step === steps[0])
+        if (loading !== undefined) step.transaction = await loading
       }
       const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
-      const download = writes ? redis.preload(transactions) : undefined
-      if (download !== undefined) await download
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
-      const needsIds = stop !== undefined && 'needs' in stop
+      const needsIds = stop !== undefined && ('needs' in stop || 'unloaded' in stop)
       if (needsIds && results.length === 0) {
         this.#output.signal.throwIfAborted()
         continue
@@ -372,9 +373,9 @@ export class Executor {
   }
 
   /**
-   * Whether the writes among these operations only deliver pending entries of offloaded streams again. The download
-   * before such a write can miss entries, for example those that become idle meanwhile. An error reply is safe although
-   * the write was applied, because the entries stay pending, and a later claim or read returns them.
+   * Whether the writes among these operations only deliver pending entries of offloaded streams again. Before
+   * machine version 7, such a write can deliver entries that the node has not loaded, for example those that became idle
+   * meanwhile. An error reply is safe although the write was applied, because the entries stay pending.
    */
   #redeliversOffloaded(operations: readonly Operation[]): boolean {
     const { login, services } = this.#connection

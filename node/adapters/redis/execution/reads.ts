@@ -3,11 +3,12 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import type { ListEnd, Operation, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { ListEnd, Operation, RangeRest, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type {
   Entry,
   EntryRange,
   KeyDescription,
+  LoadedEntries,
   LogRange,
   PipelineResult,
   Result,
@@ -47,8 +48,14 @@ export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'
 
 const NO_KEY: KeyDescription = { kind: 'none', version: '', length: 0 }
 
+export function noEntries(): LoadedEntries {
+  return { bytes: 0, streams: new Map() }
+}
+
 export class Reads {
   readonly view: SessionView
+  /** The sealed entries that were read for the last attempt to send the plan. */
+  loaded = noEntries()
   readonly #host: AdapterHost
   readonly #session: number
   #caughtUp: Promise<void> | undefined
@@ -124,6 +131,10 @@ export class Reads {
   }
 
   entries(ranges: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
-    return this.#host.redis.entriesOf(ranges, size.add)
+    return this.#host.redis.entriesOf(ranges, this.loaded, size.add)
+  }
+
+  pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest> {
+    return this.#host.redis.pastLoss(name, rest, isReversed)
   }
 }

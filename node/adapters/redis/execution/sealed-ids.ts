@@ -6,8 +6,8 @@ import { isDeepStrictEqual } from 'node:util'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Need } from '../../../../wire/redis/results.ts'
 import type { RedisServices } from '../../shared/redis.ts'
-import type { SessionView } from '../../shared/session-view.ts'
 import { errorOf } from '../errors.ts'
+import type { Reads } from './reads.ts'
 
 /**
  * The most rounds of reading sealed entries' ids from disk before a transaction is sent. The ids of one round may show
@@ -24,7 +24,7 @@ const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction wo
  */
 export async function withSealedIds(
   redis: RedisServices,
-  view: SessionView,
+  { view, loaded }: Reads,
   original: RedisTransaction,
   first: readonly Need[],
   attempt: number,
@@ -40,19 +40,20 @@ export async function withSealedIds(
       break
     }
     if (round > 0) signal.throwIfAborted()
-    transaction = await redis.withIds(transaction, needs, attempt + round, signal)
+    transaction = await redis.withIds(transaction, needs, attempt + round, loaded, signal)
     needs = view.needsOf(transaction)
   }
   return transaction
 }
 
 /**
- * Drops a transaction's ranges of sealed entry ids before another attempt, since the Redis groups have read past them.
+ * Drops a transaction's ranges of sealed entry ids and its loaded entries before another attempt, since the Redis groups have read past them.
  * The offsets that were looked up for single ids stay valid.
  */
 export function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
   return {
     ...transaction,
+    loaded: undefined,
     sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),
   }
 }

@@ -70,18 +70,21 @@ export class GroupQueries {
     if (view.kind !== 'redis') return plan
     const offset = plan.offsets[0]!
     const [previous, next] = [offset - 1, offset].map((each) => health.entryIdAt(view.stream.name, each))
-    const lastId = await this.#readId(previous!, offset - 1).catch(async (error: MeshError) => {
-      // The purpose of the seek may be to skip damaged entries. Any id below that of the next entry will do then.
+    const before = await this.#readId(previous!, offset - 1).catch((error: MeshError) => {
       if (error.code !== 'OffsetGone') throw error
-      return (await this.#readId(next!, offset)) - 1n
     })
-    return { ...plan, lastId: idText(lastId) }
+    if (typeof before === 'bigint') return { ...plan, lastId: idText(before) }
+    // The purpose of the seek may be to skip damaged entries. Any id below that of the next entry will do then.
+    let after = await this.#readId(next!, offset)
+    while (typeof after !== 'bigint')
+      after = await this.#readId(health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)
+    return { ...plan, lastId: idText(after > 0n ? after - 1n : 0n) }
   }
 
-  async #readId(place: bigint | StreamSegment, offset: number): Promise<bigint> {
+  async #readId(place: bigint | StreamSegment, offset: number): Promise<bigint | { readonly lostUntil: number }> {
     if (typeof place === 'bigint') return place
     for await (const range of this.#source.partitions.pinnedRanges(place, offset, offset + 1))
-      return idAt(range, offset)
+      return 'lostUntil' in range ? range : idAt(range, offset)
     throw new MeshError('OffsetGone', `the offset ${offset} has been removed`)
   }
 

@@ -1,45 +1,111 @@
 /**
- * Predicts which pending entries of offloaded segments a transaction delivers again. The node reads them before it sends
- * the transaction. So if the bucket fails, the client gets an error, and has claimed nothing.
+ * Predicts which pending entries in segments of offloading streams a transaction delivers again. The node reads them
+ * before it sends the transaction, and the machine checks that it has. So if the bucket fails, the client gets an error,
+ * and has claimed nothing.
  */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { State } from '../../state/state.ts'
+import { Entries } from '../commands/entries.ts'
 import { LOOKS_PER_CLAIM } from '../commands/groups.ts'
+import { Loaded } from '../commands/loaded.ts'
 import type { PendingEntry, RedisGroup } from '../state/group.ts'
 import { groupsOf } from '../state/redis.ts'
+import { loadedOf } from './validate.ts'
 
-export interface OffloadedEntry {
-  readonly segment: StreamSegment
-  readonly offset: number
+type Redelivery = Operation<'retake' | 'claim' | 'claimIdle'>
+
+/** The entries that one operation may deliver. */
+export interface Redelivered {
+  readonly streamId: number
+  readonly entries: readonly { readonly segment: StreamSegment; readonly offset: number }[]
 }
 
-export function* offloadedRedeliveries(
+/**
+ * Returns what the node should read. It errs on the side of more entries, since earlier operations of the transaction may
+ * change the pending ones. `extra` further entries allow for other consumers that claim the first ones meanwhile.
+ */
+export function* entriesToLoad(
   state: State,
   nowMs: number,
-  transactions: readonly RedisTransaction[],
-): Iterable<OffloadedEntry> {
-  for (const operation of transactions.flatMap(({ operations }) => operations)) {
-    const stream = state.streams.get(operation.name)
-    const group = stream?.offload && 'consumer' in operation && groupsOf(stream).get(operation.group)
-    if (!group) continue
-    const partition = stream.partitions[0]!
-    for (const { offset } of redelivered(group, operation, nowMs)) {
-      const segment = offset < partition.first || partition.isSkipped(offset) ? undefined : partition.segmentAt(offset)
-      if (segment?.object !== undefined) yield { segment, offset }
+  { operations, sealed = [] }: RedisTransaction,
+  extra: number,
+): Iterable<Redelivered> {
+  const lastRead = operations.findLastIndex((each) => isRedelivery(each) && delivers(each))
+  /** For each stream, the number of pending entries that the earlier operations may have changed. */
+  const changed = new Map<string, number>()
+  for (const operation of operations.slice(0, lastRead + 1)) {
+    const before = changed.get(operation.name) ?? 0
+    if (operation.type === 'acknowledge') changed.set(operation.name, before + operation.ids.length)
+    const found = isRedelivery(operation) ? groupOf(state, operation, sealed) : undefined
+    if (found === undefined) continue
+    const { entries, group } = found
+    const offsets = offsetsOf(group, entries, operation as Redelivery, nowMs, before + extra)
+    if (operation.type !== 'retake') changed.set(operation.name, before + offsets.length)
+    yield {
+      streamId: entries.stream.id,
+      entries: offsets
+        .filter((offset) => entries.mayBeEvicted(offset))
+        .map((offset) => ({ segment: entries.partition.segmentAt(offset)!, offset })),
     }
   }
 }
 
-function redelivered({ consumers, pending }: RedisGroup, operation: Operation, nowMs: number): readonly PendingEntry[] {
-  if (operation.type === 'retake')
-    return consumers.get(operation.consumer)?.pending.slice(readId(operation.from), operation.max) ?? []
-  if ((operation.type !== 'claim' && operation.type !== 'claimIdle') || !operation.delivers) return []
+/** Returns what the sender has read, or undefined if the transaction may deliver any pending entry. */
+export function loadedFor(state: State, transaction: RedisTransaction): Loaded | undefined {
+  const applies = state.rules.redeliversLoadedEntries && transaction.operations.some(isRedelivery)
+  return applies ? new Loaded(loadedOf(transaction)) : undefined
+}
+
+/**
+ * Whether the sender has read other entries than the transaction would deliver now. The first entry is enough for
+ * XAUTOCLAIM, whose cursor tells the client where to continue, and for a sender that has no room for more.
+ */
+export function lacksEntries(state: State, { operations, sealed = [] }: RedisTransaction, loaded: Loaded): boolean {
+  for (const operation of operations) {
+    if (!isRedelivery(operation) || !delivers(operation)) continue
+    const found = groupOf(state, operation, sealed)
+    if (found === undefined) continue
+    const offsets = offsetsOf(found.group, found.entries, operation, state.timeMs, 0)
+    const needed = loaded.isFull || operation.type === 'claimIdle' ? offsets.slice(0, 1) : offsets
+    if (needed.some((offset) => loaded.lacks(found.entries, offset))) return true
+    if (loaded.isFull && needed.length > 0) return false
+  }
+  return false
+}
+
+function isRedelivery(operation: Operation): operation is Redelivery {
+  return operation.type === 'retake' || operation.type === 'claim' || operation.type === 'claimIdle'
+}
+
+function delivers(operation: Redelivery): boolean {
+  return operation.type === 'retake' || operation.delivers
+}
+
+function groupOf(state: State, { name, group: groupName }: Redelivery, sealed: RedisTransaction['sealed'] = []) {
+  const stream = state.streams.get(name)
+  const group = stream?.offload ? groupsOf(stream).get(groupName) : undefined
+  return group && { group, entries: new Entries(stream!, sealed) }
+}
+
+function offsetsOf(group: RedisGroup, entries: Entries, operation: Redelivery, nowMs: number, extra: number): number[] {
+  const { consumers, pending } = group
+  if (operation.type === 'retake') {
+    const own = consumers.get(operation.consumer)?.pending.slice(readId(operation.from), operation.max + extra)
+    return own?.map(({ offset }) => offset) ?? []
+  }
   const isIdle = ({ deliveredMs }: PendingEntry) => nowMs - deliveredMs >= operation.minIdleMs
-  if (operation.type === 'claim') return operation.ids.flatMap((id) => pending.get(readId(id)) ?? []).filter(isIdle)
+  if (operation.type === 'claim') {
+    return operation.ids.map(readId).flatMap((id) => {
+      const entry = pending.get(id)
+      if (entry !== undefined) return isIdle(entry) ? entry.offset : []
+      return (operation.isForced ? entries.offsetOfEntry(id) : undefined) ?? []
+    })
+  }
   return pending
-    .slice(readId(operation.from), LOOKS_PER_CLAIM * operation.max)
+    .slice(readId(operation.from), LOOKS_PER_CLAIM * operation.max + extra)
     .filter(isIdle)
-    .slice(0, operation.max)
+    .slice(0, operation.max + extra)
+    .map(({ offset }) => offset)
 }

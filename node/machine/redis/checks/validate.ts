@@ -5,6 +5,7 @@ import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { isIdText } from '../../../../wire/redis/entry-id.ts'
 import {
   keyKinds,
+  type LoadedOffsets,
   listEnds,
   messageDestination,
   type Operation,
@@ -162,6 +163,14 @@ const search = fields({ from: end, max: whole })
 /** Returns the `search` of an LREM. Undefined before machine version 6, or if the field is missing or invalid. */
 export function searchOf(rules: Rules, operation: Operation<'remove'>): Operation<'remove'>['search'] {
   return rules.usesBothListEnds && search(operation.search as Value) ? operation.search : undefined
+}
+
+const places = listOf(tuple(whole, whole), ITEMS_MAX)
+const loadedOffsets = fields({ entries: places, lost: places, isFull: optional(flag) })
+
+/** Returns a transaction's `loaded`, which is empty if the field is missing or invalid. */
+export function loadedOf({ loaded }: RedisTransaction): LoadedOffsets {
+  return loadedOffsets(loaded as unknown as Value) ? loaded! : { entries: [], lost: [] }
 }
 
 /** The number of the frame's messages that the operation uses. */

@@ -120,6 +120,16 @@ export class Entries {
     return offset < tail.first || !isMarker(tail.range(tail.numberAt(offset)))
   }
 
+  /** Whether the entry exists in a segment whose file a node has evicted, or may evict at any time. */
+  mayBeEvicted(offset: number): boolean {
+    return this.stream.offload && offset < this.partition.tail.first && this.exists(offset)
+  }
+
+  /** Whether the entry's id is known. For a sealed entry, that means that the transaction's sender has read it. */
+  hasIdAt(offset: number): boolean {
+    return this.#rangeAt(offset, true)?.entryRange !== undefined
+  }
+
   /** The offset at which the group's next read begins. */
   startOf({ offset, lastId }: RedisGroup): number {
     return Math.max(this.partition.first, offset ?? this.offsetOf(lastId + 1n))

@@ -15,6 +15,7 @@ import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/grou
 import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
+import type { Loaded } from './loaded.ts'
 import { streamFor } from './streams.ts'
 
 /** XAUTOCLAIM inspects this many pending entries for each one that it may claim, as Redis does. */
@@ -22,6 +23,8 @@ export const LOOKS_PER_CLAIM = 10
 
 export interface GroupScope extends WriteScope {
   readonly budget: ByteBudget
+  /** Undefined if the transaction may deliver any pending entry. */
+  readonly loaded: Loaded | undefined
 }
 
 interface FoundGroup {
@@ -126,15 +129,23 @@ export const xreadgroupNew = onGroup<'take'>(
   },
 )
 
-export const xreadgroupPending = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
+export const xreadgroupPending = onGroup<'retake'>((scope, { group, entries }, { consumer, from, max }) => {
+  const { nowMs, budget, loaded } = scope
   const ranges: EntryRange[] = []
   for (const entry of touchConsumer(group, consumer, nowMs).pending.slice(readId(from), max)) {
-    if (!budget.hasCapacity(ranges.length === 0)) break
-    ranges.push(entries.entryRange(entry.offset, entry.id, budget))
-    if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: nextDeliveryCount(entry) })
+    const { offset, id } = entry
+    if (!budget.hasCapacity(ranges.length === 0) || loaded?.lacks(entries, offset)) break
+    const isKept = exists(scope, entries, offset)
+    ranges.push(isKept ? entries.entryRange(offset, id, budget) : { offset, count: 1, id })
+    if (isKept) group.hold({ ...entry, deliveredMs: nowMs, deliveries: nextDeliveryCount(entry) })
   }
   return { ranges }
 })
+
+/** False for an entry that was deleted, or whose loss was accepted. */
+function exists({ loaded }: GroupScope, entries: Entries, offset: number): boolean {
+  return entries.exists(offset) && loaded?.isLost(entries, offset) !== true
+}
 
 function nextDeliveryCount({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
@@ -166,8 +177,9 @@ export const xclaim = onGroup<'claim'>((scope, found, operation) => {
     const pending = group.pending.get(id)
     const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
     if (offset === undefined) continue
-    if (!entries.exists(offset)) group.release(id)
+    if (!exists(scope, entries, offset)) group.release(id)
     else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
+      if (delivers && scope.loaded?.lacks(entries, offset)) break
       const entry = { id, offset, consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
       group.hold({ ...entry, deliveries: deliveries ?? (delivers ? nextDeliveryCount(entry) : entry.deliveries) })
       consumer.activeMs = nowMs
@@ -188,10 +200,11 @@ export const xautoclaim = onGroup<'claimIdle'>((scope, { group, entries }, opera
     const { id, offset } = entry
     const isFull = ranges.length + dropped.length === max || budget?.hasCapacity(ranges.length === 0) === false
     if (isFull || number === LOOKS_PER_CLAIM * max) return { ranges, dropped, next: id }
-    if (!entries.exists(offset)) {
+    if (!exists(scope, entries, offset)) {
       group.release(id)
       dropped.push(id)
     } else if (nowMs - entry.deliveredMs >= minIdleMs) {
+      if (delivers && scope.loaded?.lacks(entries, offset)) return { ranges, dropped, next: id }
       group.hold({
         id,
         offset,

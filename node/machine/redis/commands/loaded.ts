@@ -1,0 +1,30 @@
+/** Tells which pending entries the sender of a transaction can put into its reply without the bucket. */
+import type { LoadedOffsets } from '../../../../wire/redis/operations.ts'
+import type { Entries } from './entries.ts'
+
+export class Loaded {
+  readonly isFull: boolean
+  readonly #entries: ReadonlySet<string>
+  readonly #lost: ReadonlySet<string>
+
+  constructor({ entries, lost, isFull = false }: LoadedOffsets) {
+    this.isFull = isFull
+    this.#entries = new Set(entries.map(([streamId, offset]) => keyOf(streamId, offset)))
+    this.#lost = new Set(lost.map(([streamId, offset]) => keyOf(streamId, offset)))
+  }
+
+  /** Whether the entry exists, but the sender might have to download it. */
+  lacks(entries: Entries, offset: number): boolean {
+    if (!entries.mayBeEvicted(offset) || this.#entries.has(keyOf(entries.stream.id, offset))) return false
+    return !entries.hasIdAt(offset) && !this.isLost(entries, offset)
+  }
+
+  /** The sender's word counts only while the loss of the entry's object is accepted. */
+  isLost({ stream, partition }: Entries, offset: number): boolean {
+    return this.#lost.has(keyOf(stream.id, offset)) && partition.segmentAt(offset)?.object?.isLost === true
+  }
+}
+
+function keyOf(streamId: number, offset: number): string {
+  return `${streamId} ${offset}`
+}
