@@ -1,6 +1,7 @@
 /** Reads and changes the records of links at their destination. */
 import { MeshError } from '../../wire/errors.ts'
 import {
+  clusterOf,
   isLinkRecord,
   LINKS_MAX,
   LINKS_STORE,
@@ -8,6 +9,7 @@ import {
   type LinkStats,
   linkStatsOf,
 } from '../../wire/model/links/link.ts'
+import { isMarker, markerOf } from '../../wire/model/links/marker.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { defined } from '../base/options.ts'
 import type { Store, StoreEntry } from '../stream/store.ts'
@@ -34,8 +36,9 @@ export class LinkRecords {
     return (await this.#store.set(name, defined(record), { ...this.#options, ifRevision })).revision
   }
 
-  /** Writes the record of a new or removed link, unless another link copies the same messages. */
-  async add(name: string, record: LinkRecord, ifRevision: number | null): Promise<void> {
+  /** Writes the record of a new or removed link, unless another link copies the same stream, or `check` rejects. */
+  async add(name: string, record: LinkRecord, ifRevision: number | null, check?: () => Promise<void>): Promise<void> {
+    if (isMarker(name)) throw new MeshError('Validation', `the name '${name}' is reserved`)
     const others = (await this.#entries()).filter(([key]) => key !== name)
     if (others.length >= LINKS_MAX)
       throw new MeshError('LimitExceeded', `'${LINKS_STORE}' has ${LINKS_MAX} links already`)
@@ -43,6 +46,7 @@ export class LinkRecords {
       if (isLinkRecord(value) && !value.isRemoved && value.source === record.source && value.into === record.into)
         throw new MeshError('Precondition', `the link '${other}' copies this stream into '${record.into}' already`)
     }
+    await check?.()
     if ((await this.#store.stats(this.#options).catch(ignoreNotFound)) === undefined)
       await this.#store.declare({}, this.#options)
     await this.set(name, record, ifRevision)
@@ -53,13 +57,42 @@ export class LinkRecords {
     return entries.flatMap(([name, { value, timestamp }]) => linkStatsOf(name, value, timestamp.getTime(), nowMs) ?? [])
   }
 
+  /** Returns the records of all links, including the removed ones. */
+  async all(): Promise<(readonly [name: string, record: LinkRecord])[]> {
+    return (await this.#entries()).flatMap(([name, { value }]) => (isLinkRecord(value) ? [[name, value] as const] : []))
+  }
+
+  async hasMarker(record: LinkRecord): Promise<boolean> {
+    return (await this.#store.get(markerFor(record), this.#options)) !== undefined
+  }
+
+  /** Call it after the record is written, even if the marker exists, so that `pruneMarkers` cannot delete it. */
+  async mark(record: LinkRecord): Promise<void> {
+    await this.#store.set(markerFor(record), true, this.#options)
+  }
+
+  /** Deletes the markers that no link needs, so that their streams get copies by their bindings again. */
+  async pruneMarkers(): Promise<void> {
+    const markers = await this.#entries(isMarker)
+    if (markers.length === 0) return
+    const needed = new Set((await this.all()).flatMap(([, record]) => (record.isRemoved ? [] : markerFor(record))))
+    for (const [key, { revision }] of markers) {
+      if (needed.has(key)) continue
+      await this.#store.delete(key, { ...this.#options, ifRevision: revision }).catch((error: MeshError) => {
+        if (error.code !== 'Conflict') throw error
+      })
+    }
+  }
+
   /** Replaces the record of an existing link. */
   async change(name: string, update: (record: LinkRecord) => LinkRecord | Promise<LinkRecord>): Promise<void> {
     for (let tries = 1; ; tries++) {
       const entry = await this.get(name)
       if (entry === undefined || entry.value.isRemoved) throw new MeshError('NotFound', `there is no link '${name}'`)
       try {
-        await this.set(name, await update(entry.value), entry.revision)
+        const record = await update(entry.value)
+        await this.set(name, record, entry.revision)
+        if (record.isRemoved) await this.pruneMarkers()
         return
       } catch (error) {
         if ((error as MeshError).code !== 'Conflict' || tries === CHANGE_TRIES_MAX) throw error
@@ -67,10 +100,10 @@ export class LinkRecords {
     }
   }
 
-  async #entries(): Promise<(readonly [string, StoreEntry<unknown>])[]> {
+  async #entries(isWanted = (key: string) => !isMarker(key)): Promise<(readonly [string, StoreEntry<unknown>])[]> {
     const names = (await this.#store.keys('', this.#options).catch(ignoreNotFound)) ?? []
     const entries: (readonly [string, StoreEntry<unknown>])[] = []
-    for (const name of names.slice(0, LINKS_MAX)) {
+    for (const name of names.filter(isWanted).slice(0, LINKS_MAX)) {
       const entry = await this.#store.get(name, this.#options)
       if (entry !== undefined) entries.push([name, entry])
     }
@@ -86,6 +119,10 @@ export function afterSkip(name: string, { problem, afterRefused, ...record }: Li
     'Precondition',
     `the link '${name}' has nothing to skip: ${problem?.message ?? 'it has not stopped'}`,
   )
+}
+
+function markerFor(record: LinkRecord): string {
+  return markerOf(clusterOf(record), record.into)
 }
 
 function ignoreNotFound(error: MeshError): undefined {

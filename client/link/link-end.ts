@@ -1,5 +1,7 @@
 /** The stream at one end of a link, with the terms of its cluster. */
 import { MeshError } from '../../wire/errors.ts'
+import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
 import { LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
 import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
 import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
@@ -7,19 +9,32 @@ import { Client } from '../client.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from '../stream/page-source.ts'
 import type { Start } from '../stream/read-options.ts'
+import { offsetsAfter } from '../stream/stream-message.ts'
+
+/** How long a search waits for a node that is behind, or for its bucket. */
+const SEARCH_WAIT_MS = 2_000
 
 /** The result of a linearizable read. */
 export interface EndState extends StreamInfo {
   readonly terms: readonly TermSpan[]
   /** The prefix of the cluster's message ids. A restored cluster has that of its original. */
   readonly cluster: string
+  /** Whether the cluster's machine knows the attributes of copies, and its nodes report all gaps to a link. */
+  readonly guardsCopies: boolean
 }
 
-export type LinkPosition = Pick<LinkRecord, 'source' | 'offsets' | 'seen' | 'deletionsFrom' | 'lag'>
+export interface StoredMessage {
+  readonly partition: number
+  readonly offset: number
+  readonly row: OutgoingDelivery
+}
+
+export type LinkPosition = Pick<LinkRecord, 'source' | 'offsets' | 'seen' | 'deletionsFrom' | 'deletedBelow' | 'lag'>
 
 export class LinkEnd {
   readonly session: Session
   readonly #role: 'source' | 'destination'
+  readonly #client: Client
   readonly #name: string
   readonly #signal: AbortSignal | undefined
   #terms: readonly TermSpan[] = []
@@ -27,8 +42,16 @@ export class LinkEnd {
   constructor(role: 'source' | 'destination', client: Client, name: string, signal: AbortSignal | undefined) {
     this.session = Client.sessionOf(client)
     this.#role = role
+    this.#client = client
     this.#name = name
     this.#signal = signal
+  }
+
+  /** Another stream of the same cluster. */
+  sibling(name: string): LinkEnd {
+    const sibling = new LinkEnd(this.#role, this.#client, name, this.#signal)
+    sibling.#terms = this.#terms
+    return sibling
   }
 
   /** Reads the stream's state. The earlier terms are fetched only after an election. */
@@ -51,12 +74,40 @@ export class LinkEnd {
       offsets,
       seen: endOfLog(state.terms),
       deletionsFrom: state.completeFrom,
+      deletedBelow: state.deletedEnd,
       lag: lagOf(state, offsets),
     }
   }
 
   async page(cursor: StreamCursor): Promise<StreamPage> {
     return (await this.#query('readStream', { cursor: { ...cursor, keepsTombstones: true } })) as StreamPage
+  }
+
+  /** For each partition, the first offset that was stored at this time or later. */
+  async offsetsAt(timeMs: number): Promise<readonly number[]> {
+    return (await this.state(timeMs)).offsetsAtTime!
+  }
+
+  /** Yields the confirmed messages that are left between two positions. A compacted stream may yield later ones too. */
+  async *pages(state: EndState, start: readonly number[], end: readonly number[]): AsyncIterable<StoredMessage[]> {
+    const { identity, partitions, completeFrom } = state
+    const ends = partitions.map((each, number) => Math.min(endsOf(each).stable, end[number] ?? 0))
+    let offsets = partitions.map(({ first }, number) => Math.max(first, start[number] ?? 0))
+    while (distance(offsets, ends) > 0) {
+      const cursor = {
+        identity,
+        offsets,
+        ends,
+        waitMs: SEARCH_WAIT_MS,
+        ...(completeFrom && { deletionsFrom: completeFrom }),
+      }
+      const page = (await this.#query('readStream', { cursor })) as StreamPage
+      const after = offsetsAfter(page.gap ? { offsets: page.offsets, ranges: [page.gap] } : page)
+      if (distance(offsets, after) === 0)
+        throw new MeshError('Overloaded', `at the ${this.#role}: the next messages of '${this.#name}' are not ready`)
+      offsets = after
+      yield messagesOf(page)
+    }
   }
 
   async #info(terms: number, timeMs: number | undefined): Promise<EndState> {
@@ -69,7 +120,8 @@ export class LinkEnd {
       )
     if (info.maxBytes !== undefined)
       throw new MeshError('Precondition', `the ${this.#role} '${this.#name}' is a store, and links copy only streams`)
-    return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix }
+    const guardsCopies = this.session.machineVersion.isUsable(COPY_GUARDS_VERSION)
+    return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
   }
 
   async #query(what: 'stream' | 'readStream', fields: object): Promise<unknown> {
@@ -84,6 +136,25 @@ export class LinkEnd {
 
 export function sourceOf({ cluster, identity }: EndState): string {
   return cluster + identity
+}
+
+/** A restore changes the identity of a stream, but not its id. It also restores the link's record with the stream. */
+export function destinationOf({ cluster, identity }: EndState): string {
+  return cluster + streamIdOf(identity)
+}
+
+/** A stream's identity is its id and its epoch. */
+export function streamIdOf(identity: string): number {
+  return Number.parseInt(identity, 10)
+}
+
+export function messagesOf({ messages, ranges }: StreamPage): StoredMessage[] {
+  const rows = messages === undefined ? [] : decodeDeliverFrame(messages).deliveries
+  const all: StoredMessage[] = []
+  for (const [partition, first, count] of ranges) {
+    for (let i = 0; i < count; i++) all.push({ partition, offset: first + i, row: rows[all.length]! })
+  }
+  return all
 }
 
 export function isSameTerm(a: EndState, b: EndState): boolean {

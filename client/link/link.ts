@@ -6,7 +6,8 @@ import { LinkRecords } from '../admin/links.ts'
 import { integer, rejectUnknown } from '../base/options.ts'
 import { Client } from '../client.ts'
 import { type ReadFrom, type Start, startOf } from '../stream/read-options.ts'
-import { distance, LinkEnd, type LinkPosition } from './link-end.ts'
+import { destinationOf, distance, LinkEnd, type LinkPosition } from './link-end.ts'
+import { uncheckedFrom } from './other-links.ts'
 import { LinkRunner } from './runner.ts'
 
 const HOPS_MAX = 255
@@ -25,7 +26,10 @@ export interface LinkOptions {
   readonly into?: string | undefined
   /** Where a new link begins. An existing link continues at its position. Default `'first'`. */
   readonly start?: ReadFrom | undefined
-  /** Messages that have crossed this many links are not copied. Use 1 if every cluster links to every other. Default 255. */
+  /**
+   * Messages that have crossed this many links are not copied, except back to an origin that has lost them. Use 1 if
+   * every cluster links to every other. Default 255.
+   */
   readonly maxHops?: number | undefined
   /** Ends the runner without an error. */
   readonly signal?: AbortSignal | undefined
@@ -44,7 +48,8 @@ export interface ResetLinkOptions extends Pick<LinkOptions, 'name' | 'from' | 't
  * runners of one link are safe. A runner waits through outages, and while its link is stopped (see `admin.links`).
  *
  * Resolves when the signal is aborted or the link is removed. Rejects with `Closed` when a client is closed, with
- * `NotFound` or `Forbidden` if it cannot create the link, and with `Precondition` if the link has other streams.
+ * `NotFound` or `Forbidden` if it cannot create the link, and with `Precondition` if the link has other streams, or
+ * if the destination of a new link already has messages that the link would copy.
  */
 export async function runLink(options: LinkOptions): Promise<void> {
   checkOptions('runLink', options, ['stream', 'into', 'maxHops'])
@@ -63,7 +68,8 @@ export async function runLink(options: LinkOptions): Promise<void> {
 
 /**
  * Gives a link a new position in its source, whether or not a runner is running. Messages after that position are
- * copied even if the destination has them already. Rejects with `NotFound` if there is no such link.
+ * copied even if the destination has them already. The link also accepts streams that were created again. Rejects with
+ * `NotFound` if there is no such link.
  */
 export async function resetLink(options: ResetLinkOptions): Promise<void> {
   checkOptions('resetLink', options, [])
@@ -77,7 +83,12 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
       position = await new LinkEnd('source', from, stream, signal).positionAt(start)
     const skipped =
       record.skipped + (record.source === position.source ? distance(record.offsets, position.offsets) : 0)
-    return { version, stream, into, copied, filtered, skipped, ...position }
+    const state = await new LinkEnd('destination', to, into, signal).state().catch((error: MeshError) => {
+      if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
+    })
+    // If the stream cannot be seen now, a runner records the one that it finds.
+    const end = state && { destination: destinationOf(state), unchecked: uncheckedFrom(state) }
+    return { version, stream, into, copied, filtered, skipped, ...position, ...end }
   })
 }
 

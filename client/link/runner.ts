@@ -5,9 +5,9 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
-import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkProblem, type LinkRecord } from '../../wire/model/links/link.ts'
-import { endOfLog, includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
-import { replacedStreamText, type StreamPage } from '../../wire/model/stream.ts'
+import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
+import { endOfLog, includesPoint } from '../../wire/model/links/term-history.ts'
+import type { StreamPage } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -19,8 +19,22 @@ import { storeWrite } from '../publish/stream-writes.ts'
 import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
-import { copyOf, type SourceMessage, sourceMessagesOf } from './copy.ts'
-import { distance, type EndState, isSameTerm, LinkEnd, lagOf, sourceOf } from './link-end.ts'
+import { checkDeletions, checkDestination, checkEnds, checkSource, gapOf } from './checks.ts'
+import { copyOf } from './copy.ts'
+import { CycleFilter } from './cycle-filter.ts'
+import {
+  destinationOf,
+  distance,
+  type EndState,
+  isSameTerm,
+  LinkEnd,
+  lagOf,
+  messagesOf,
+  type StoredMessage,
+} from './link-end.ts'
+import { OtherLinks, uncheckedFrom } from './other-links.ts'
+import { ReturnedMessages } from './returned-messages.ts'
+import { isRefusal, isTransient, Stop } from './stop.ts'
 
 /** The pause after an error. A standby takes over when the record has not changed for this long. */
 const PAUSE_MS = 500
@@ -46,21 +60,13 @@ export interface RunnerSettings {
 
 type Entry = StoreEntry<LinkRecord>
 
-/** Ends a round with a problem, which is written to the record together with `changes`. */
-class Stop extends Error {
-  readonly changes: Partial<LinkRecord>
-
-  constructor(kind: LinkProblem['kind'], message: string, changes: Partial<LinkRecord> = {}) {
-    super(message)
-    this.changes = { afterRefused: undefined, outage: undefined, ...changes, problem: { kind, message } }
-  }
-}
-
 export class LinkRunner {
   readonly #settings: RunnerSettings
   readonly #source: LinkEnd
   readonly #destination: LinkEnd
   readonly #records: LinkRecords
+  readonly #others: OtherLinks
+  readonly #returned: ReturnedMessages
   readonly #context: SessionContext
   /** The state of the source before the next read. Undefined after an error. */
   #before: EndState | undefined
@@ -70,6 +76,7 @@ export class LinkRunner {
   #batchMax = BATCH_MESSAGES_MAX
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
+  #markerCheckDueMs = 0
   #outageReportDueMs = 0
   #warning: string | undefined
 
@@ -79,6 +86,8 @@ export class LinkRunner {
     this.#source = new LinkEnd('source', from, stream, signal)
     this.#destination = new LinkEnd('destination', to, into, signal)
     this.#records = new LinkRecords(to.store(LINKS_STORE), signal)
+    this.#others = new OtherLinks(settings.name, this.#records, this.#source, this.#destination)
+    this.#returned = new ReturnedMessages(this.#destination)
     this.#context = this.#destination.session.context()
   }
 
@@ -90,7 +99,7 @@ export class LinkRunner {
         if (!isOpen) await this.#open()
         isOpen = true
         const entry = await this.#records.get(name)
-        if (entry === undefined || entry.value.isRemoved) return
+        if (entry === undefined || entry.value.isRemoved) return await this.#records.pruneMarkers().catch(ignoreRefusal)
         if (entry.value.stream !== stream || entry.value.into !== into)
           throw new MeshError(
             'Precondition',
@@ -116,17 +125,54 @@ export class LinkRunner {
     const { name, stream, into, start } = this.#settings
     const { value: known, revision = null } = (await this.#records.get(name)) ?? {}
     if (known !== undefined && !known.isRemoved) return
-    checkEnds(await this.#source.state(), await this.#destination.state())
+    const [from, to] = [await this.#source.state(), await this.#destination.state()]
+    checkEnds(from, to)
     if (known?.stream === stream && known.into === into)
-      return await this.#records.add(name, { ...known, isRemoved: undefined }, revision)
+      return await this.#records.add(name, { ...known, isRemoved: undefined, unchecked: [] }, revision)
     const position = await this.#source.positionAt(start)
     // A retention that is removing messages may take the oldest ones before the first read.
     const skipsGaps = start.kind === 'first' && position.offsets.some((offset) => offset > 0)
     const counts = { copied: 0, skipped: 0, filtered: 0 }
-    await this.#records.add(name, { version: 1, stream, into, ...position, ...counts, skipsGaps }, revision)
+    const end = { destination: destinationOf(to), unchecked: uncheckedFrom(to) }
+    const record: LinkRecord = { version: 1, stream, into, ...position, ...end, ...counts, skipsGaps }
+    const check = async () => this.#others.checkNew(record, await this.#source.state(), to)
+    await this.#records.add(name, record, revision, check).catch(async (error: unknown) => {
+      // The copies that were found may be those of another runner, which has created this link meanwhile.
+      if (!isRefusal(error) || ((await this.#records.get(name))?.revision ?? null) === revision) throw error
+    })
   }
 
-  async #round({ value, revision }: Entry): Promise<void> {
+  /**
+   * Gives the link what it needs before it copies: the identity of its destination, its marker, and the search for
+   * duplicates that must follow the marker. Returns whether it has changed the record.
+   */
+  async #prepare({ value, revision }: Entry): Promise<boolean> {
+    const nowMs = this.#context.clock.now()
+    const isPrepared = value.destination !== undefined && value.unchecked === undefined
+    if (isPrepared && nowMs < this.#markerCheckDueMs) return false
+    // A runner of release 0.4.0 or `store unset` may have left a marker, or may have resumed a link without one.
+    if (this.#markerCheckDueMs === 0) await this.#records.pruneMarkers().catch(ignoreRefusal)
+    const to = await this.#destination.state()
+    if (isPrepared && (!to.guardsCopies || (await this.#records.hasMarker(value)))) {
+      this.#markerCheckDueMs = nowMs + LINK_HEARTBEAT_MS
+      return false
+    }
+    const from = await this.#source.state()
+    checkSource(value, from)
+    checkDestination(value, from, to)
+    if (value.unchecked !== undefined) {
+      if (to.guardsCopies) await this.#records.mark(value)
+      await this.#others.checkOpened(value, from, await this.#destination.state())
+    }
+    const unchecked = value.unchecked === undefined ? [] : undefined
+    const record = { ...value, destination: destinationOf(to), unchecked, lag: lagOf(from, value.offsets) }
+    await this.#records.set(this.#settings.name, record, revision)
+    return true
+  }
+
+  async #round(entry: Entry): Promise<void> {
+    if (await this.#prepare(entry)) return
+    const { value, revision } = entry
     // Another runner may have read further than the cached state reaches.
     if (this.#before === undefined || !includesPoint(this.#before.terms, value.seen))
       this.#before = await this.#source.state()
@@ -141,10 +187,31 @@ export class LinkRunner {
     // After an election, the page or the record may be from before a rollback.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
     checkSource(value, from)
+    checkDestination(value, from, to)
     checkEnds(from, to)
-    const messages = sourceMessagesOf(page)
+    if (!value.skipsGaps) checkDeletions(value, from)
     const isIdle = distance(value.offsets, offsetsAfter(page)) === 0 && !value.problem && !value.skipsGaps
-    if (isIdle && !value.outage && this.#context.clock.now() < this.#heartbeatDueMs) return
+    const isCurrent = !value.outage && value.lag === lagOf(from, value.offsets)
+    if (isIdle && isCurrent && this.#context.clock.now() < this.#heartbeatDueMs) return
+    const messages = messagesOf(page)
+    if (!to.guardsCopies) await this.#others.checkBindings(value, messages, from, to)
+    const deletedBelow = value.skipsGaps ? from.deletedEnd : value.deletedBelow
+    await this.#copy(page, messages, { ...record, deletedBelow }, revision, from, to)
+  }
+
+  /** Commits the page, or as much of it as the destination accepts. */
+  async #copy(
+    page: StreamPage,
+    messages: readonly StoredMessage[],
+    record: LinkRecord,
+    revision: number,
+    from: EndState,
+    to: EndState,
+  ): Promise<void> {
+    let passages = await new CycleFilter(from, this.#destination, to).passagesOf(messages, this.#settings.maxHops)
+    const hasReturns = passages.some(({ isFiltered, returnsTo }) => returnsTo && !isFiltered)
+    const isShared = hasReturns && (await this.#others.leadInto(record.into))
+    if (isShared) passages = await this.#returned.filter(passages, to)
     for (;;) {
       const batch = messages.slice(0, this.#batchMax)
       const offsets = batch.length === messages.length ? offsetsAfter(page) : offsetsAfterBatch(page, batch)
@@ -152,12 +219,13 @@ export class LinkRunner {
       const nextMs =
         (messages[batch.length] ?? batch.at(-1))?.row.wallMs ?? record.behindSinceMs ?? from.terms.at(-1)!.lastMs
       try {
-        const copies = batch.flatMap((message) => copyOf(message, from, to, this.#settings.maxHops) ?? [])
+        const copies = passages.slice(0, batch.length).flatMap((each) => copyOf(each, from, to, isShared) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
         return await this.#commit(copies, { ...record, offsets, seen, lag, behindSinceMs, copied, filtered }, revision)
       } catch (error) {
         if (!isRefusal(error) || batch.length === 0) throw error
+        checkDestination(record, from, await this.#destination.state())
         this.#batchMax = Math.ceil(batch.length / 2)
         if (batch.length > 1) continue
         const { partition, offset, row } = batch[0]!
@@ -174,11 +242,8 @@ export class LinkRunner {
 
   /** Reads the next page. Also returns the record without its problem, and after the gaps that it may skip. */
   async #read(value: LinkRecord, state: EndState): Promise<{ readonly page: StreamPage; readonly record: LinkRecord }> {
-    const { identity, partitions, isCompacted, completeFrom, retention } = state
-    const gap = (what: string) =>
-      new Stop('gap', `the source has removed ${what} before the link copied them; skip them to continue`, {
-        lag: lagOf(state, value.offsets),
-      })
+    const { identity, partitions, isCompacted, completeFrom, guardsCopies } = state
+    const gap = (what: string) => gapOf(what, state, value.offsets)
     let { offsets, deletionsFrom } = value
     if (value.skipsGaps) {
       offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
@@ -191,9 +256,10 @@ export class LinkRunner {
       const page = await this.#source.page(cursor).catch((error: MeshError) => {
         throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
       })
-      // A compacted stream reports no gap to a reader at offset 0.
-      const mayHideGap = isCompacted && !value.skipsGaps && Object.keys(retention).length > 0
-      if (mayHideGap && page.offsets.some((first, number) => first > 0 && !offsets[number])) throw gap('records')
+      // A node of release 0.4.0 reports no trim of a compacted stream to a reader at offset 0, or below `deletionsFrom`.
+      const hidesGap = (first: number, number: number) =>
+        first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
+      if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
       if (page.gap === undefined) {
         const skipped = value.skipped + distance(value.offsets, offsets)
         const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
@@ -273,38 +339,11 @@ export class LinkRunner {
   }
 }
 
-function checkSource({ source, seen, stream }: LinkRecord, state: EndState): void {
-  const stop = (cause: string) => new Stop('source', `${cause}; reset the link to continue`)
-  if (!source.startsWith(state.cluster)) throw stop('the source is another cluster than before')
-  if (source !== sourceOf(state)) throw stop(replacedStreamText(stream))
-  if (includesPoint(state.terms, seen)) return
-  if (isForgotten(state.terms, seen[0]))
-    throw stop(
-      `the source has had ${TERMS_KEPT_MAX} elections since the link last ran, so a rollback cannot be ruled out`,
-    )
-  throw stop('the source was rolled back to an older state, so its offsets may have changed')
+function ignoreRefusal(error: unknown): void {
+  if (!isRefusal(error)) throw error
 }
 
-function checkEnds(from: EndState, to: EndState): void {
-  if (isSameTerm(from, to) && (from.stream === to.stream || from.bindings.some((pattern) => pattern !== from.stream)))
-    throw new MeshError(
-      'Precondition',
-      `source and destination are one cluster, so '${from.stream}' would get its own copies`,
-    )
-}
-
-/** Whether the error says nothing about the link or its messages. */
-function isTransient({ code, retryable }: MeshError): boolean {
-  return code === 'Conflict' || code === 'SessionLost' || (retryable && code !== 'QueueFull')
-}
-
-function isRefusal(error: unknown): error is MeshError {
-  return (
-    error instanceof MeshError && !isTransient(error) && !['Aborted', 'Closed', 'Unauthorized'].includes(error.code)
-  )
-}
-
-function offsetsAfterBatch(page: StreamPage, batch: readonly SourceMessage[]): number[] {
+function offsetsAfterBatch(page: StreamPage, batch: readonly StoredMessage[]): number[] {
   const offsets = [...page.offsets]
   for (const { partition, offset } of batch) offsets[partition] = offset + 1
   return offsets

@@ -4,6 +4,7 @@
 
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
+import { isMarker } from '../../wire/model/links/marker.ts'
 import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import { messageCount } from '../../wire/model/stream.ts'
@@ -339,7 +340,7 @@ function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNulla
   const names: string[] = []
   for (let from: number | undefined = 0; store !== undefined && from !== undefined && names.length < LINKS_MAX; ) {
     const page = store.keys('', from)
-    names.push(...page.keys)
+    names.push(...page.keys.filter((key) => !isMarker(key)))
     from = page.next
   }
   return { names, nowMs, read: (name) => gateway.reads.streams.storedValue(LINKS_STORE, name) }

@@ -10,6 +10,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { limits } from '../../wire/limits.ts'
+import { FIXED_BYTES, HAS_APPEND_TIME } from '../../wire/message/kafka-properties.ts'
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../wire/message/layout.ts'
 import { encodeProperties, type MessageProperties } from '../../wire/message/message.ts'
 import { binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
@@ -19,10 +20,9 @@ import { type ProducedRecord, readField, writeField } from './format.ts'
 /** The approximate bytes that a message needs beyond the value of its record. */
 export const MESSAGE_BYTES = 32
 
-export const HAS_APPEND_TIME = 1
+export { FIXED_BYTES, HAS_APPEND_TIME }
 export const HAS_KEY_BYTES = 2
 export const HAS_HEADERS = 4
-export const FIXED_BYTES = 9
 
 const HASH_PREFIX = 'sha256:'
 /**

@@ -1,29 +1,20 @@
 /** The ways in which a link could lose or double messages. */
 import { cpSync, rmSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { resetLink } from '../../client/index.ts'
 import {
   append,
   backUp,
   type Cell,
   cellOf,
+  copyAndEnd,
   messagesIn,
+  reset,
   run,
   startCell,
   stopped,
   untilBodies,
   untilLink,
 } from './scene.ts'
-
-const reset = (from: Cell, to: Cell, start: 'first' | 'new') =>
-  resetLink({ name: 'l', from: from.client, to: to.client, start })
-
-async function copyAndEnd(from: Cell, to: Cell, ...bodies: unknown[]): Promise<void> {
-  await append(from, ...bodies)
-  const runner = run(from, to)
-  await untilBodies(to, bodies)
-  await runner.close()
-}
 
 describe('runners', () => {
   it('copy each message once and in order, while two run, they end, and both leaders stop', async () => {

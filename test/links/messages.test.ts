@@ -59,6 +59,24 @@ it("Kafka's records keep partition, key, headers and timestamp, and aborted ones
   })
 })
 
+it('Records of a topic with LogAppendTime keep the time at which the source stored them', async () => {
+  const [a, b] = await startPair(KAFKA)
+  const [from, to] = [await wireClientOf(a.mesh), await wireClientOf(b.mesh)]
+  for (const kafka of [from, to]) await kafka.createTopic('k', 1, { 'message.timestamp.type': 'LogAppendTime' })
+  await from.produce('k', [{ key: 'x', value: 'x' }])
+  const [original] = await messagesIn(a, 'k')
+  await expect.poll(() => Date.now()).toBeGreaterThan(original!.timestamp.getTime() + 5)
+  run(a, b, { stream: 'k' })
+  await untilLink(b, { copied: 1 })
+  const consumer = await connected(kafkaJsOf(b.mesh).consumer({ groupId: 'g', maxWaitTimeInMs: 50 }))
+  await consumer.subscribe({ topic: 'k', fromBeginning: true })
+  expect(
+    await new Promise((resolve) => void consumer.run({ eachMessage: async (each) => resolve(each) })),
+  ).toMatchObject({
+    message: { timestamp: `${original!.timestamp.getTime()}` },
+  })
+})
+
 it('A tombstone deletes its key at the destination, and one that has expired at the source stops the link', async () => {
   const [a, b] = await startPair(KAFKA)
   const [from, to] = [await wireClientOf(a.mesh), await wireClientOf(b.mesh)]

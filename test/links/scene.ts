@@ -2,7 +2,14 @@
 import { appendFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'
-import { type Client, type LinkOptions, runLink, type StreamMessage, type StreamOptions } from '../../client/index.ts'
+import {
+  type Client,
+  type LinkOptions,
+  resetLink,
+  runLink,
+  type StreamMessage,
+  type StreamOptions,
+} from '../../client/index.ts'
 import { restoreNode } from '../../node/index.ts'
 import { type MeshNodeOptions, TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -30,11 +37,11 @@ export async function startCell(
 }
 
 /** Takes a backup, and returns a function that restores it into a new cluster. */
-export async function backUp({ client }: Cell): Promise<() => Promise<Cell>> {
+export async function backUp({ client }: Cell, options: MeshNodeOptions = {}): Promise<() => Promise<Cell>> {
   const file = path.join(realDiskFolder(), 'backup')
   for await (const part of client.admin.backup()) appendFileSync(file, part)
   return async () => {
-    const mesh = closeAfterTest(await TestMesh.prepare({}, 1))
+    const mesh = closeAfterTest(await TestMesh.prepare(options, 1))
     await restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
     await (await mesh.startNode('n1')).ready()
     return cellOf(mesh)
@@ -54,6 +61,22 @@ export function run(from: Cell, to: Cell, options: Partial<LinkOptions> = {}) {
 
 export async function append({ client }: Cell, ...bodies: unknown[]): Promise<void> {
   await Promise.all(bodies.map((body) => client.stream('s').append('t', body)))
+}
+
+export async function createAgain({ client }: Cell, stream = 's', options: Partial<StreamOptions> = {}): Promise<void> {
+  await client.stream(stream).delete()
+  await client.stream(stream).declare({ retention: 'forever', ...options })
+}
+
+export function reset(from: Cell, to: Cell, start: 'first' | 'new', name = 'l'): Promise<void> {
+  return resetLink({ name, from: from.client, to: to.client, start })
+}
+
+export async function copyAndEnd(from: Cell, to: Cell, ...bodies: unknown[]): Promise<void> {
+  await append(from, ...bodies)
+  const runner = run(from, to)
+  await untilBodies(to, bodies)
+  await runner.close()
 }
 
 export async function messagesIn({ client }: Cell, stream = 's'): Promise<StreamMessage[]> {

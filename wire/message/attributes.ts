@@ -55,6 +55,15 @@ export interface MessageAttributes {
   readonly partition?: number | undefined
   /** The failures after which the message becomes a dead letter. 0: as its queue says. Since machine version 6. */
   readonly maxAttempts?: number | undefined
+  /**
+   * With `stream`: the message is rejected unless that stream has this id. This and the next two attributes serve the
+   * copies of links, and exist since machine version 7.
+   */
+  readonly streamId?: number | undefined
+  /** With `stream`: the cluster that the copy comes from. Bound streams with a link from that cluster do not get it. */
+  readonly linkSource?: string | undefined
+  /** With `stream`: 1 if no other stream and no queue gets the message. */
+  readonly skipsBindings?: number | undefined
 }
 
 /** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
@@ -64,6 +73,8 @@ export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 type AttributeName = keyof MessageAttributes
 
 export const MAX_ATTEMPTS_VERSION = 6
+/** The machine version that has the attributes for the copies of links. */
+export const COPY_GUARDS_VERSION = 7
 
 interface AttributeType {
   /** The maximum number of bytes of a string, or the highest value of a number. */
@@ -90,6 +101,9 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
   partition: { max: 2 ** 31 - 1, machineVersion: 6 },
   maxAttempts: { max: limits.attemptsMax, machineVersion: MAX_ATTEMPTS_VERSION },
+  streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: COPY_GUARDS_VERSION },
+  linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: COPY_GUARDS_VERSION },
+  skipsBindings: { max: 1, machineVersion: COPY_GUARDS_VERSION },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -145,6 +159,10 @@ export class AttributeWriter {
     if (keyWrite !== undefined) this.#put(message, indexes.keyWrite, keyWrite + 1)
     if (attributes.partition !== undefined) this.#put(message, indexes.partition, attributes.partition + 1)
     if (attributes.maxAttempts !== undefined) this.#put(message, indexes.maxAttempts, attributes.maxAttempts + 1)
+    const { streamId, linkSource, skipsBindings } = attributes
+    if (streamId !== undefined) this.#put(message, indexes.streamId, streamId + 1)
+    if (linkSource !== undefined) this.#put(message, indexes.linkSource, this.#numberOf(linkSource))
+    if (skipsBindings !== undefined) this.#put(message, indexes.skipsBindings, skipsBindings + 1)
   }
 
   #put(message: number, index: number, value: number): void {
@@ -263,8 +281,8 @@ export class AttributeReader {
 
   of(message: number): MessageAttributes {
     // The fields are copied one by one, since a spread with further fields is very slow in Node 20.
-    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite, partition, maxAttempts } =
-      this.commonOf(message)
+    const common = this.commonOf(message)
+    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite, partition, maxAttempts } = common
     return {
       ttlMs,
       delayMs,
@@ -275,6 +293,9 @@ export class AttributeReader {
       keyWrite,
       partition,
       maxAttempts,
+      streamId: common.streamId,
+      linkSource: common.linkSource,
+      skipsBindings: common.skipsBindings,
       priority: this.priorityOf(message),
       key: this.keyOf(message),
       dedupId: this.#textIn(this.#columns.dedupId, message),
@@ -294,6 +315,9 @@ export class AttributeReader {
       keyWrite: this.#numberIn(keyWrite, message),
       partition: this.#numberIn(this.#columns.partition, message),
       maxAttempts: this.#numberIn(this.#columns.maxAttempts, message),
+      streamId: this.#numberIn(this.#columns.streamId, message),
+      linkSource: this.#frequentTextIn(this.#columns.linkSource, message),
+      skipsBindings: this.#numberIn(this.#columns.skipsBindings, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 

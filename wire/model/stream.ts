@@ -136,6 +136,8 @@ export interface StreamInfo {
   readonly uncounted?: 'pending' | 'unavailable'
   /** For each partition, the offset after the newest tombstone that the cleaner has removed. Absent if there is none. */
   readonly completeFrom?: readonly number[]
+  /** The offset after the newest entry that Redis's XDEL has deleted. Absent if there is none. */
+  readonly deletedEnd?: number
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */
@@ -272,7 +274,10 @@ export interface StreamCursor {
   readonly snapshotAt?: readonly number[]
   /** Only in a compacted stream: the offset in each partition below which the reader needs no tombstones. */
   readonly deletionsFrom?: readonly number[]
-  /** Only in a compacted stream: tombstones are read as they are stored, and not as messages without bytes. */
+  /**
+   * Only in a compacted stream, for a reader that copies it: tombstones are read as they are stored, and not as messages
+   * without bytes. Also, the read fails if a trim has removed any message after `offsets`.
+   */
   readonly keepsTombstones?: boolean
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number

@@ -245,6 +245,8 @@ function publishRange(
   if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
   const { queues, target } = routed
   const recipients = countOf(routed)
+  // The recipients that a link's copy leaves out are work too.
+  context.routing -= Math.max(0, countOf(topicRoute) - recipients)
   const invalid = rejectionOf(state, routed, topic, attributes)
   // If a queue has a length limit, each message is checked separately, since the queue may reject one and accept the
   // next. Delayed messages need no such check, because they are not enqueued yet.

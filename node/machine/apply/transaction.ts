@@ -149,7 +149,8 @@ export function validate(
       cost += found.cost ?? 0
       break
     }
-    cost += countOf(routed) + (isKnown ? 0 : routed.cost)
+    // The recipients that a link's copy leaves out are work too.
+    cost += Math.max(countOf(routed), countOf(found as Route)) + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
       rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
       break

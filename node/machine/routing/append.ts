@@ -5,10 +5,12 @@
 
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
+import { LINKS_STORE } from '../../../wire/model/links/link.ts'
+import { markerOf } from '../../../wire/model/links/marker.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
-import { notAStoreText, readKeyWrite, storeDestination } from '../../../wire/model/stream.ts'
+import { notAStoreText, readKeyWrite, replacedStreamText, storeDestination } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Route, Session, State } from '../state/state.ts'
+import type { Route, Session, State, Stream } from '../state/state.ts'
 import { deny, STREAM_ONLY } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
@@ -47,5 +49,26 @@ export function appendRoute(
     return { code: 'Validation', message: 'an append cannot be delayed, since it returns the offset' }
   }
   const { streams = [] } = route
-  return { ...route, target, streams: streams.includes(target) ? streams : [...streams, target] }
+  const routed = { ...route, target, streams: streams.includes(target) ? streams : [...streams, target] }
+  return copyRoute(state, session, routed, attributes)
+}
+
+/** Applies the attributes of a link's copy (ADR 60). Frames have them only since machine version 7. */
+function copyRoute(
+  state: State,
+  session: Session,
+  route: Route & { readonly target: Stream; readonly streams: readonly Stream[] },
+  { streamId, linkSource, skipsBindings }: CommonAttributes,
+): Route | Rejection {
+  const { target } = route
+  if (streamId !== undefined && streamId !== target.id)
+    return { code: 'Precondition', message: replacedStreamText(target.name) }
+  if (linkSource === undefined && !skipsBindings) return route
+  // Otherwise any publisher could hide its messages from the queues and streams that are bound to their topic.
+  const forbidden = deny(state, session, 'write stream', LINKS_STORE)
+  if (forbidden !== undefined) return forbidden
+  if (skipsBindings) return { queues: [], streams: [target], target, cost: route.cost }
+  const markers = state.streams.get(LINKS_STORE)?.compacted
+  const isLinked = (stream: Stream) => markers?.get(markerOf(linkSource!, stream.name)) !== undefined
+  return { ...route, streams: route.streams.filter((stream) => stream === target || !isLinked(stream)) }
 }

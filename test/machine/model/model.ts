@@ -45,7 +45,7 @@ import {
   type ModelStream,
 } from './state.ts'
 import { expiriesOf } from './stream-keys.ts'
-import { dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
+import { dueTimesOf, envelopeText, isLeftOut, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
@@ -433,7 +433,7 @@ export class Model extends ModelState {
       })
     } else {
       if (place) this.keep(session, to, { sequence, result: place })
-      this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+      this.route(this.queuesOf(topic, attributes), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
       const stream = this.streamNamed(attributes.stream)
       if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes, i)
       const firstPartition = stream && this.machineVersion >= 6 ? partitionOf(stream, attributes, session.id) : -1
@@ -526,7 +526,7 @@ export class Model extends ModelState {
       if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
       if (isRepeat || this.formerOf(topic, attributes) !== undefined) continue
       if (attributes.dedupId && attributes.dedupMs && this.retainsId(topic, attributes)) ids.add(id)
-      for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
+      for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic, attributes)) {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }
     }
@@ -593,7 +593,7 @@ export class Model extends ModelState {
     const { delayMs, deliverAtMs = 0, requireQueue } = attributes
     const isTwice = delayMs !== undefined && attributes.deliverAtMs !== undefined
     if (isTwice || deliverAtMs > this.clockMs + YEAR_MS) return { code: 'Validation', message: ANY_TEXT }
-    const queues = this.queuesOf(topic)
+    const queues = this.queuesOf(topic, attributes)
     const isStored = this.isStored(topic, attributes)
     if (requireQueue && !isStored) return { code: 'Unroutable', message: ANY_TEXT }
     // The ids of a transaction count together, at its end.
@@ -620,23 +620,26 @@ export class Model extends ModelState {
   }
 
   /** The queues that get the messages on a topic. */
-  private queuesOf(topic: string): ModelQueue[] {
-    if (isStreamOnly(this, this.publisher, topic)) return []
+  private queuesOf(topic: string, { stream, skipsBindings }: MessageAttributes = {}): ModelQueue[] {
+    if (isStreamOnly(this, this.publisher, topic) || (stream !== undefined && skipsBindings === 1)) return []
     const only = destinedQueue(topic)
     if (only !== undefined) return this.queues.filter(({ name }) => name === only)
     return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
   }
 
   /** The streams that are bound to the topic, and the one that an append names. */
-  private streamsOf(topic: string, { stream: name }: MessageAttributes): ModelStream[] {
+  private streamsOf(topic: string, attributes: MessageAttributes): ModelStream[] {
+    const { stream: name } = attributes
     if (destinedQueue(topic) !== undefined) return []
     if (isStreamOnly(this, this.publisher, topic)) return this.streams.filter((each) => each.name === name)
     const bound = streamsReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
-    return this.streams.filter((stream) => stream.name === name || bound.includes(stream))
+    return this.streams.filter(
+      (stream) => stream.name === name || (bound.includes(stream) && !isLeftOut(this, stream, attributes)),
+    )
   }
 
   private isStored(topic: string, attributes: MessageAttributes): boolean {
-    return this.queuesOf(topic).length + this.streamsOf(topic, attributes).length > 0
+    return this.queuesOf(topic, attributes).length + this.streamsOf(topic, attributes).length > 0
   }
 
   private storeInStreams(
@@ -668,7 +671,7 @@ export class Model extends ModelState {
     length: number,
   ): void {
     if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
-    const queues = this.queuesOf(topic)
+    const queues = this.queuesOf(topic, attributes)
     const full = queues.filter((queue) => isFull(this, queue, bytes))
     const isShared = destinedExchange(topic) !== undefined
     if (isShared) {

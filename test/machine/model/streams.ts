@@ -206,7 +206,7 @@ export function rejectionOfAppend(
   model: ModelState,
   session: ModelSession,
   destination: string,
-  { stream: name, keyWrite, delayMs, deliverAtMs }: MessageAttributes,
+  { stream: name, keyWrite, delayMs, deliverAtMs, streamId, linkSource, skipsBindings }: MessageAttributes,
 ): CommandResult | undefined {
   if (name === undefined) return keyWrite === undefined ? undefined : rejected('Validation')
   if (!mayUseStream(model, session, 'write', name)) return rejected('Forbidden')
@@ -218,7 +218,19 @@ export function rejectionOfAppend(
   const needsStore = !isTopic || [DELETE, UPDATE].includes((keyWrite ?? 0) % 4)
   if ((needsStore && !isStore(stream)) || (keyWrite !== undefined && stream.maxKeys === 0))
     return rejected('Precondition')
-  return (delayMs ?? deliverAtMs) === undefined ? undefined : rejected('Validation')
+  if ((delayMs ?? deliverAtMs) !== undefined) return rejected('Validation')
+  if ((streamId ?? stream.id) !== stream.id) return rejected('Precondition')
+  const isCopy = linkSource !== undefined || skipsBindings === 1
+  return isCopy && !mayUseStream(model, session, 'write', 'meshmq.links') ? rejected('Forbidden') : undefined
+}
+
+/** Whether the message is a link's copy that leaves out this bound stream. */
+export function isLeftOut(model: ModelState, { name }: ModelStream, attributes: MessageAttributes): boolean {
+  const { stream, linkSource, skipsBindings } = attributes
+  if (stream === undefined) return false
+  const links = model.streamNamed('meshmq.links')
+  const isMarked = links !== undefined && isStore(links) && lastsOf(links).has(`meshmq.linked ${linkSource} ${name}`)
+  return skipsBindings === 1 || isMarked
 }
 
 export function partitionOf(

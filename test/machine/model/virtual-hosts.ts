@@ -35,6 +35,12 @@ function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
     ...[...model.queues, ...model.overrides].map(({ settings: { deadLetter: to } }) => {
       return typeof to === 'object' && 'exchange' in to ? to.exchange || to.key : undefined
     }),
+    ...model.policies
+      .filter(({ virtualHost }) => virtualHost === '/')
+      .flatMap(({ definition }) =>
+        ['alternate-exchange', 'dead-letter-exchange', 'dead-letter-routing-key'].map((key) => definition[key]),
+      )
+      .filter((name) => typeof name === 'string'),
   ]
   if (command.type === 'removeVirtualHost') {
     if (!model.virtualHosts.includes(host)) return { code: 'NotFound', message: ANY_TEXT }

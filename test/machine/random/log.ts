@@ -171,12 +171,23 @@ function publishFrame(draw: Draw): TestFrame {
     const maxAttempts = attributeValues.maxAttempts[(session.lastSequence + i) % attributeValues.maxAttempts.length]
     return model.machineVersion >= 6 && hasAttributes && sizes[i] === 40 ? { ...each, maxAttempts } : each
   }
+  const asCopy = (each: MessageAttributes, i: number): MessageAttributes => {
+    if (model.machineVersion < 7 || stream === undefined || sizes[i] === 2) return each
+    const turn = session.lastSequence + i
+    const pick = <T>(values: readonly T[]) => values[turn % values.length]!
+    const streamId = turn % 11 === 0 ? pick(attributeValues.streamId) : model.streamNamed(stream)?.id
+    const bindings =
+      sizes[i] === 40
+        ? { skipsBindings: pick(attributeValues.skipsBindings) }
+        : { linkSource: pick(attributeValues.linkSource) }
+    return { ...each, ...(streamId !== undefined && { streamId }), ...(turn % 5 > 0 && bindings) }
+  }
   const published = {
     ...stamp(draw),
     topics,
     sizes,
     protocol,
-    attributes: attributes.map(withPartition).map(withMaxAttempts),
+    attributes: attributes.map(withPartition).map(withMaxAttempts).map(asCopy),
   }
   if (random.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.

@@ -6,7 +6,10 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
+import { LINKS_STORE } from '../../../wire/model/links/link.ts'
+import { markerOf } from '../../../wire/model/links/marker.ts'
 import { STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
+import { storeDestination } from '../../../wire/model/stream.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
@@ -114,6 +117,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
   if (model.streams.length > 0 && random.chance(0.8)) yield* firstGroups(model, random)
   if (model.streams.length > 0 && random.chance(0.6)) yield* firstKeys(model, random)
+  if (model.machineVersion >= 7 && model.streams.length > 0 && random.chance(0.5)) yield* firstMarkers(model)
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstResults(model, random)
   if (model.machineVersion >= 5 && random.chance(0.8)) yield* firstConsumerGroups(model, random)
   if (model.machineVersion >= 5 && random.chance(0.6)) yield* firstTakes(model, random)
@@ -201,6 +205,17 @@ function* firstKeys(model: Model, random: Chooser): Iterable<TestFrame> {
     attributes,
     sizes: [2, random.oneOf(2, 5_000)],
   }
+}
+
+/** The newest session marks two streams as having links from the cluster `eu`. */
+function* firstMarkers(model: Model): Iterable<TestFrame> {
+  const session = model.sessions.at(-1)!
+  const sender = () => ({ session: session.id, epoch: session.to!.epoch, seen: 0, sequence: session.lastSequence + 1 })
+  const stream = LINKS_STORE
+  const command = { type: 'declareStream', stream, latest: true, retention: {}, maxKeys: 9, maxBytes: 9_000 } as const
+  yield { kind: 'control', ...sender(), command }
+  const attributes = ['s', 'b.s'].map((name) => ({ stream, key: markerOf('eu', name) }))
+  yield { kind: 'publish', ...sender(), topics: attributes.map(() => storeDestination(stream)), attributes }
 }
 
 /** The newest session mostly makes a stream seal, and declares a group of each stream, mostly with consumers. */

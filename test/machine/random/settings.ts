@@ -107,6 +107,9 @@ export const attributeValues: Values<MessageAttributes> = {
   keyWrite: [0, 1, 3, 4, 8],
   partition: [0, 1, 2, 7],
   maxAttempts: [1, 1, 2, 5, 0],
+  streamId: [0, 7],
+  linkSource: ['eu', 'eu', 'eu', 'us'],
+  skipsBindings: [0, 1, 1],
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
@@ -120,6 +123,9 @@ export function drawAttributes(random: Chooser, clockMs: number): MessageAttribu
       keyWrite: 0.05,
       partition: 0,
       maxAttempts: 0,
+      streamId: 0,
+      linkSource: 0,
+      skipsBindings: 0,
     })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }

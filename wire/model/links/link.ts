@@ -9,13 +9,15 @@ export const LINKS_MAX = 1_000
 export const LINK_HEARTBEAT_MS = 10_000
 const STALLED_MS = 3 * LINK_HEARTBEAT_MS
 
+/** Release 0.4.0 ignores a record with any other kind. */
 const PROBLEM_KINDS = ['source', 'gap', 'refused', 'setup'] as const
 
 /** Why a link has stopped. */
 export interface LinkProblem {
   /**
    * `source`: the source was created again, restored or rolled back. `gap`: it has removed messages that were not
-   * copied. `refused`: the destination refuses the next message. `setup`: a stream or a permission is missing.
+   * copied. `refused`: the destination refuses the next message. `setup`: a stream or a permission is missing, the
+   * destination was created again, or it would get messages twice.
    */
   readonly kind: 'source' | 'gap' | 'refused' | 'setup'
   /** The cause and the remedy. */
@@ -44,7 +46,7 @@ export interface LinkStats {
   readonly copied: number
   /** The number of offsets that a skip or a reset has passed over. */
   readonly skipped: number
-  /** The number of messages that were not copied because they had been in the destination's cluster, or by `maxHops`. */
+  /** The number of messages that were not copied because the destination's cluster has had them, or by `maxHops`. */
   readonly filtered: number
   /** When the link's record was last written. */
   readonly updatedAt: Date
@@ -54,6 +56,12 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly version: 1
   /** Identifies the source stream, as in the position of a reader. */
   readonly source: string
+  /** Identifies the destination stream. A restore does not change it. Runners of release 0.4.0 do not set it. */
+  readonly destination?: string | undefined
+  /** Before the next batch, the destination must be searched from these offsets on for messages that would be doubled. */
+  readonly unchecked?: readonly number[] | undefined
+  /** Entries below this offset that the source has deleted one by one are no gap. */
+  readonly deletedBelow?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
   /** All messages below `offsets` were in the source's log at this point. */
@@ -78,16 +86,22 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
   const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, outage } = record
+  const { destination = '', unchecked = [], deletedBelow = 0 } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
     record.version === 1 &&
-    [stream, into, source].every((text) => typeof text === 'string') &&
-    [offsets, deletionsFrom, afterRefused, [lag, copied, skipped, filtered]].every(isCounts) &&
+    [stream, into, source, destination].every((text) => typeof text === 'string') &&
+    [offsets, deletionsFrom, afterRefused, unchecked, [lag, copied, skipped, filtered, deletedBelow]].every(isCounts) &&
     Array.isArray(seen) &&
     [seen[0], seen[1], behindSinceMs].every(Number.isFinite) &&
     (outage === undefined || (typeof outage?.message === 'string' && Number.isFinite(outage.sinceMs))) &&
     (problem === undefined || (PROBLEM_KINDS.includes(problem?.kind) && typeof problem.message === 'string'))
   )
+}
+
+/** The cluster of the link's source: `source` without the two numbers of the stream's identity. */
+export function clusterOf({ source }: Pick<LinkRecord, 'source'>): string {
+  return source.split('-').slice(0, -2).join('-').concat('-')
 }
 
 /** Returns undefined for a removed link, and for a value that is not a record. */

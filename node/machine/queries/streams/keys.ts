@@ -65,8 +65,8 @@ export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: 
     const { closedTo, completeFrom } = each.cleaning!
     const from = cursor.offsets[number] ?? 0
     const needsFrom = Math.max(from, cursor.snapshotAt?.[number] ?? 0, cursor.deletionsFrom?.[number] ?? 0)
-    if (from > 0 && (completeFrom > needsFrom || each.missedFrom(needsFrom) > 0))
-      return { offsets, isIncomplete: true, ranges: [] }
+    const isTrimmed = cursor.keepsTombstones ? each.missedFrom(from) > 0 : from > 0 && each.missedFrom(needsFrom) > 0
+    if (isTrimmed || (from > 0 && completeFrom > needsFrom)) return { offsets, isIncomplete: true, ranges: [] }
     ends[number] = Math.min(each.stable, Math.max(closedTo, cursor.ends?.[number] ?? each.stable))
     if (offsets[number]! >= ends[number]) continue
     const { timeMs } = rangeAt(each, offsets[number]!)

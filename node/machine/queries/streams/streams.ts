@@ -73,6 +73,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
   const oldestMs = Math.min(
     ...partitions.map(({ oldest, compacted }) => oldest?.firstWallMs ?? compacted?.rows.first?.wallMs ?? Infinity),
   )
+  const deletedEnd = partitions[0]!.erased?.spans.at(-1)?.[1]
   return {
     stream: name,
     identity: identityOf(stream),
@@ -90,6 +91,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     ...(partitions.some(({ cleaning }) => cleaning?.isActive && cleaning.completeFrom > 0) && {
       completeFrom: partitions.map(({ cleaning }) => cleaning!.completeFrom),
     }),
+    ...(deletedEnd !== undefined && { deletedEnd }),
     delayed,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
   }

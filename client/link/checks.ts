@@ -1,0 +1,56 @@
+/** Compares the two streams with a link's record. Each check throws if the link must not continue. */
+import { MeshError } from '../../wire/errors.ts'
+import type { LinkRecord } from '../../wire/model/links/link.ts'
+import { includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
+import { messageCount, replacedStreamText } from '../../wire/model/stream.ts'
+import { destinationOf, type EndState, isSameTerm, lagOf, sourceOf } from './link-end.ts'
+import { Stop } from './stop.ts'
+
+export function checkSource({ source, seen, stream }: LinkRecord, state: EndState): void {
+  const stop = (cause: string) => new Stop('source', `${cause}; reset the link to continue`)
+  if (!source.startsWith(state.cluster)) throw stop('the source is another cluster than before')
+  if (source !== sourceOf(state)) throw stop(replacedStreamText(stream))
+  if (includesPoint(state.terms, seen)) return
+  if (isForgotten(state.terms, seen[0]))
+    throw stop(
+      `the source has had ${TERMS_KEPT_MAX} elections since the link last ran, so a rollback cannot be ruled out`,
+    )
+  throw stop('the source was rolled back to an older state, so its offsets may have changed')
+}
+
+export function checkDestination(record: LinkRecord, from: EndState, to: EndState): void {
+  const { destination, into, offsets } = record
+  if (destination === undefined ? !lacksCopies(record, from, to) : destination === destinationOf(to)) return
+  const remedy = "reset the link to 'first' to copy them again, or to 'new' to do without them"
+  const message = `the destination '${into}' was created again, and lacks the earlier copies; ${remedy}`
+  throw new Stop('setup', message, { lag: lagOf(from, offsets) })
+}
+
+/**
+ * For a record of release 0.4.0, which does not name its destination: whether the stream has had too few messages. That
+ * release counts `copied` across resets, so the source must also still have that many below the position.
+ */
+function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
+  const passed = messageCount(from.partitions) - lagOf(from, offsets) - filtered - skipped
+  return to.partitions.reduce((sum, { next }) => sum + next, 0) < Math.min(copied, passed)
+}
+
+export function checkEnds(from: EndState, to: EndState): void {
+  if (isSameTerm(from, to) && (from.stream === to.stream || from.bindings.some((pattern) => pattern !== from.stream)))
+    throw new MeshError(
+      'Precondition',
+      `source and destination are one cluster, so '${from.stream}' would get its own copies`,
+    )
+}
+
+/** A read passes over the entries that Redis's XDEL has deleted. So `from` must be newer than the page. */
+export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: EndState): void {
+  const { deletedEnd = 0 } = from
+  if (deletedEnd > Math.max(deletedBelow, offsets[0] ?? 0))
+    throw gapOf(`single entries up to offset ${deletedEnd - 1}`, from, offsets)
+}
+
+export function gapOf(what: string, from: EndState, offsets: readonly number[]): Stop {
+  const message = `the source has removed ${what} before the link copied them; skip them to continue`
+  return new Stop('gap', message, { lag: lagOf(from, offsets) })
+}

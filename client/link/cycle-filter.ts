@@ -1,0 +1,155 @@
+/**
+ * Decides which messages of a page a link copies. A message that has been in the destination's cluster is filtered,
+ * unless that cluster has lost it (ADR 60). One instance serves one page.
+ */
+import { limits } from '../../wire/limits.ts'
+import { includesPoint, isForgotten } from '../../wire/model/links/term-history.ts'
+import { endsOf } from '../../wire/model/stream.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
+import { type Decoded, decode, type Hop, hopOf, hopsIn } from './hops.ts'
+import { type EndState, isSameTerm, type LinkEnd, type StoredMessage, streamIdOf } from './link-end.ts'
+import { isRefusal, Stop } from './stop.ts'
+
+export interface Passage {
+  readonly message: StoredMessage
+  readonly decoded: Decoded | Error
+  readonly isFiltered: boolean
+  /** If the copy returns to a cluster that the message has left: the first hop in that cluster. */
+  readonly returnsTo: Hop | undefined
+}
+
+/** A stream of the destination's cluster in which a message was stored. */
+interface Origin {
+  readonly end: LinkEnd
+  readonly state: EndState
+}
+
+/** A hop whose message only a read of its stream can confirm. */
+interface Doubt {
+  readonly message: StoredMessage
+  readonly partition: number
+  readonly offset: number
+  readonly wallMs: number
+}
+
+export class CycleFilter {
+  readonly #destination: Origin
+  readonly #from: EndState
+  /** By name. `unknown`: the runner may not read the stream. */
+  readonly #origins = new Map<string, Origin | 'gone' | 'unknown'>()
+  readonly #doubts = new Map<Origin, Doubt[]>()
+  /** The messages that the destination's cluster has not lost. */
+  readonly #kept = new Set<StoredMessage>()
+
+  constructor(from: EndState, destination: LinkEnd, to: EndState) {
+    this.#from = from
+    this.#destination = { end: destination, state: to }
+  }
+
+  async passagesOf(messages: readonly StoredMessage[], maxHops: number): Promise<Passage[]> {
+    const [from, to] = [this.#from, this.#destination.state]
+    const [ids, isOneCluster] = [[from, to].map(({ identity }) => streamIdOf(identity)), isSameTerm(from, to)]
+    // A restored cluster shares the older messages of a stream with its original.
+    const sharesHistory = !isOneCluster && from.cluster === to.cluster && ids[0] === ids[1]
+    const passages: Omit<Passage, 'isFiltered'>[] = []
+    for (const message of messages) {
+      const decoded = decode(message)
+      const visits = hopsIn(decoded).filter(([cluster]) => cluster === to.cluster)
+      passages.push({ message, decoded, returnsTo: isOneCluster ? undefined : visits[0] })
+      for (const hop of sharesHistory ? [...visits, hopOf(message, from)] : visits) {
+        if (isOneCluster ? ids.includes(streamIdOf(hop[1])) : await this.#isKept(message, hop)) this.#kept.add(message)
+      }
+    }
+    for (const [origin, doubts] of this.#doubts) await this.#resolve(origin, doubts)
+    return passages.map(({ message, decoded, returnsTo }) => {
+      const hops = hopsIn(decoded)
+      const isTooFar = hops.length >= maxHops && returnsTo !== hops[0]
+      return { message, decoded, returnsTo, isFiltered: isTooFar || this.#kept.has(message) }
+    })
+  }
+
+  /** Also returns false if it has recorded a doubt. */
+  async #isKept(message: StoredMessage, hop: Hop): Promise<boolean> {
+    const [, identity, termFirstMs, wallMs, place] = hop
+    const to = this.#destination.state
+    const term = to.terms.findLast(({ firstMs }) => firstMs === termFirstMs)
+    const wasConfirmed = place !== undefined && includesPoint(to.terms, place[3])
+    const wasStored = term === undefined ? isForgotten(to.terms, termFirstMs) : wallMs <= term.lastMs
+    if (!wasConfirmed && !wasStored) return false
+    const isOtherStream = streamIdOf(identity) !== streamIdOf(to.identity)
+    const latestIndex = Math.min((term ?? to.terms[0]!).lastIndex, place?.[3][1] ?? Number.POSITIVE_INFINITY)
+    if (isOtherStream && isCreatedAfter(to, latestIndex, wallMs)) return false
+    if (place === undefined) return true
+    const origin = isOtherStream ? await this.#originOf(place[0], streamIdOf(identity)) : this.#destination
+    if (origin === 'gone') return to.bindings.some((pattern) => topicMatches(pattern, message.row.topic))
+    if (wasConfirmed || origin === 'unknown') return true
+    const doubts = this.#doubts.get(origin) ?? []
+    doubts.push({ message, partition: place[1], offset: place[2], wallMs })
+    this.#doubts.set(origin, doubts)
+    return false
+  }
+
+  async #originOf(name: string, id: number): Promise<Origin | 'gone' | 'unknown'> {
+    let origin = this.#origins.get(name)
+    if (origin === undefined) {
+      const end = this.#destination.end.sibling(name)
+      origin = await end.state().then(
+        (state) => ({ end, state }),
+        (error: unknown) => {
+          if (!isRefusal(error)) throw error
+          return error.code === 'Forbidden' ? ('unknown' as const) : ('gone' as const)
+        },
+      )
+      this.#origins.set(name, origin)
+    }
+    return typeof origin === 'string' || streamIdOf(origin.state.identity) === id ? origin : 'gone'
+  }
+
+  /**
+   * These messages were stored before a backup and read by a link after it. Their transactions may have been open in
+   * the backup, and aborted since the restore.
+   */
+  async #resolve(origin: Origin, doubts: readonly Doubt[]): Promise<void> {
+    const { stream, partitions } = origin.state
+    for (const number of new Set(doubts.map(({ partition }) => partition))) {
+      const stats = partitions[number]
+      if (stats === undefined) continue
+      const stored = doubts.filter(({ partition, offset }) => partition === number && offset < stats.next)
+      if (stored.some(({ offset }) => offset >= endsOf(stats).stable))
+        throw new Stop('setup', `'${stream}' has an open transaction, whose end decides which messages come back`)
+      for (const { message, offset } of stored) if (offset < stats.first) this.#kept.add(message)
+      if (stored.length > 0) await this.#readPartition(origin, number, stored)
+    }
+  }
+
+  async #readPartition({ end, state }: Origin, partition: number, doubts: readonly Doubt[]): Promise<void> {
+    const offsets = doubts.map(({ offset }) => offset)
+    const stable = state.partitions.map((each) => endsOf(each).stable)
+    const keys = new Set(doubts.map(({ message }) => message.row.key))
+    const [wanted, storedMs, lastOfKey] = [new Set(offsets), new Map<number, number>(), new Map<unknown, number>()]
+    // Compaction may have replaced a message. It must not come back as the newest value of its key.
+    const ends = state.isCompacted ? stable : stable.with(partition, Math.max(...offsets) + 1)
+    for await (const page of end.pages(state, stable.with(partition, Math.min(...offsets)), ends)) {
+      for (const each of page) {
+        const { offset, row } = each
+        if (wanted.has(offset)) storedMs.set(offset, row.wallMs)
+        if (!state.isCompacted || !keys.has(row.key)) continue
+        if (!hopsIn(decode(each)).some(([cluster]) => cluster === state.cluster)) lastOfKey.set(row.key, offset)
+      }
+    }
+    for (const { message, offset, wallMs } of doubts) {
+      if (storedMs.get(offset) === wallMs || (lastOfKey.get(message.row.key) ?? 0) > offset) this.#kept.add(message)
+    }
+  }
+}
+
+/**
+ * Whether the stream was created after this entry or time. Its id tells the entry that created it. Its epoch is the time
+ * of that entry, unless a restore has replaced it.
+ */
+function isCreatedAfter({ identity, terms }: EndState, index: number, wallMs: number): boolean {
+  const createdIndex = Math.floor(streamIdOf(identity) / limits.entryFramesMax)
+  if (createdIndex > index) return true
+  const epoch = Number(identity.split('-')[1])
+  return epoch > wallMs && epoch <= (terms.find(({ lastIndex }) => createdIndex <= lastIndex)?.lastMs ?? 0)
+}

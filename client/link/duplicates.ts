@@ -1,0 +1,92 @@
+/** Searches a link's destination for messages that the link has still to copy, and that would so arrive twice. */
+import { hashOf } from '../../wire/model/links/hash.ts'
+import { endsOf } from '../../wire/model/stream.ts'
+import { type Decoded, decode, type Hop } from './hops.ts'
+import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
+
+/** By how much the clock of the destination may be behind that of the source. */
+const CLOCK_SKEW_MS = 60_000
+/** So many offsets of each partition are read to find the time of the oldest message. Some may have no message. */
+const HEAD_OFFSETS = 16
+
+export interface Search {
+  readonly source: LinkEnd
+  readonly destination: LinkEnd
+  /** The position of the link. */
+  readonly offsets: readonly number[]
+  /** The offsets of the destination below which nothing is searched. */
+  readonly searchFrom: readonly number[]
+  /** Whether the copies of the source cluster's stream with this id count. */
+  readonly isSuspect: (streamId: number) => boolean
+}
+
+interface Copy {
+  readonly message: StoredMessage
+  readonly hop: Hop
+}
+
+/** Returns a text that names the first such message, or undefined if there is none. */
+export async function findDuplicate(search: Search, from: EndState, to: EndState): Promise<string | undefined> {
+  const { source, destination, offsets, searchFrom, isSuspect } = search
+  const ends = to.partitions.map((each) => endsOf(each).stable)
+  if (lagOf(from, offsets) === 0 || lagOf(to, searchFrom) === 0) return undefined
+  const oldestMs = await oldestMsOf(source, from, offsets)
+  const start = latest(searchFrom, await destination.offsetsAt(Math.max(0, oldestMs - CLOCK_SKEW_MS)))
+  for await (const page of destination.pages(to, start, ends)) {
+    const copies = new Map<string, Copy[]>()
+    const times: number[] = []
+    for (const message of page) {
+      const decoded = decode(message)
+      if (decoded instanceof Error) continue
+      const hop = decoded.hops.at(-1)
+      if (hop?.[0] !== from.cluster || hop[3] < oldestMs || !isSuspect(streamIdOf(hop[1]))) continue
+      const fingerprint = fingerprintOf(message, decoded, hop[3])
+      if (!copies.get(fingerprint)?.push({ message, hop })) copies.set(fingerprint, [{ message, hop }])
+      times.push(hop[3])
+    }
+    if (times.length === 0) continue
+    const [first, end] = [await source.offsetsAt(Math.min(...times)), await source.offsetsAt(Math.max(...times) + 1)]
+    for await (const originals of source.pages(from, latest(offsets, first), end)) {
+      for (const original of originals) {
+        const decoded = decode(original)
+        if (decoded instanceof Error) continue
+        const alike = copies.get(fingerprintOf(original, decoded, original.row.wallMs))
+        const copy = alike?.find((each) => isCopyOf(each, original, from))
+        if (copy === undefined) continue
+        const where = `offset ${copy.message.offset} of partition ${copy.message.partition}`
+        return `'${to.stream}' already has messages of '${from.stream}' from another link, such as at ${where}`
+      }
+    }
+  }
+  return undefined
+}
+
+async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly number[]): Promise<number> {
+  const start = latest(
+    offsets,
+    from.partitions.map(({ first }) => first),
+  )
+  const ends = start.map((offset) => offset + HEAD_OFFSETS)
+  let oldestMs = Number.POSITIVE_INFINITY
+  for await (const page of source.pages(from, start, ends)) {
+    for (const { row } of page) oldestMs = Math.min(oldestMs, row.wallMs)
+  }
+  return Number.isFinite(oldestMs) ? oldestMs : 0
+}
+
+/** One publish is stored in all of its streams at the same time. */
+function fingerprintOf({ row }: StoredMessage, { body }: Decoded, storedMs: number): string {
+  return `${storedMs} ${body.length} ${hashOf(body)} ${row.key}`
+}
+
+function isCopyOf({ message, hop }: Copy, { partition, offset, row }: StoredMessage, from: EndState): boolean {
+  const [, identity, , , place] = hop
+  if (streamIdOf(identity) === streamIdOf(from.identity))
+    return place === undefined || (place[1] === partition && place[2] === offset)
+  // A link replaces the topic that has the name of its source.
+  return row.topic === message.row.topic || row.topic === place?.[0]
+}
+
+function latest(some: readonly number[], all: readonly number[]): number[] {
+  return all.map((offset, partition) => Math.max(offset, some[partition] ?? 0))
+}

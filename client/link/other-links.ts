@@ -1,0 +1,131 @@
+/** Keeps a link and the other links of its destination's cluster from delivering the same message to one stream. */
+import { MeshError } from '../../wire/errors.ts'
+import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
+import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
+import { endsOf } from '../../wire/model/stream.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
+import type { LinkRecords } from '../admin/links.ts'
+import { topicOf } from './copy.ts'
+import { findDuplicate } from './duplicates.ts'
+import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
+import { isRefusal, Stop } from './stop.ts'
+
+/** If no record tells of earlier copies, only so many of the newest offsets of each partition are searched. */
+const TAIL_OFFSETS = 4_096
+/** The list of links is reused for this long for each link in it, since listing reads each record. */
+const CACHE_MS_PER_LINK = 1_000
+
+type Named = readonly [name: string, record: LinkRecord]
+
+export class OtherLinks {
+  readonly #name: string
+  readonly #records: LinkRecords
+  readonly #source: LinkEnd
+  readonly #destination: LinkEnd
+  #cached: readonly Named[] = []
+  #cachedUntilMs = Number.NEGATIVE_INFINITY
+
+  constructor(name: string, records: LinkRecords, source: LinkEnd, destination: LinkEnd) {
+    this.#name = name
+    this.#records = records
+    this.#source = source
+    this.#destination = destination
+  }
+
+  /** Throws Precondition if the destination of this new link has any of the messages that the link would copy. */
+  async checkNew(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
+    const related = (await this.#list()).filter(([, other]) => clusterOf(other) === from.cluster)
+    // Links of two streams into one were asked to copy both, whatever they have in common.
+    const merged = sourceIdsOf(related.filter(([, { into }]) => into === record.into))
+    merged.delete(streamIdOf(from.identity))
+    const hasCopies = related.some(([, { copied }]) => copied > 0)
+    const searchFrom = to.partitions.map(({ next }) => (hasCopies ? 0 : Math.max(0, next - TAIL_OFFSETS)))
+    const found = await this.#find(record, searchFrom, (id) => !merged.has(id), from, to)
+    if (found !== undefined)
+      throw new MeshError('Precondition', `${found}; start the link after them, or copy into an empty stream`)
+  }
+
+  /** Stops the link if another one has delivered its messages at the offsets `unchecked`, or copies the same stream. */
+  async checkOpened(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
+    const others = await this.#list()
+    const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
+    const twin = others.find(([, it]) => !it.isRemoved && it.source === record.source && it.into === record.into)
+    if (twin) throw stop(`the link '${twin[0]}' copies the same stream into '${record.into}'; remove one of the two`)
+    const suspects = sourceIdsOf(
+      others.filter(
+        ([, it]) => clusterOf(it) === from.cluster && (it.into !== record.into || it.source === record.source),
+      ),
+    )
+    if (suspects.size === 0) return
+    const found = await this.#find(record, record.unchecked ?? [], (id) => suspects.has(id), from, to)
+    if (found !== undefined)
+      throw stop(`${found}; reset the link to a later position, or create the stream again and reset it to 'first'`)
+  }
+
+  /**
+   * For a destination whose machine knows no markers: stops the link if its stream gets one of these messages by its
+   * bindings too.
+   */
+  async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
+    if (messages.length === 0) return
+    const rows = [...new Map(messages.map(({ row }) => [row.topic, row])).values()]
+    const isBound = (patterns: readonly string[], topic: string) => patterns.some((each) => topicMatches(each, topic))
+    for (const [name, other] of await this.#recent()) {
+      if (other.isRemoved || other.into === record.into || clusterOf(other) !== from.cluster) continue
+      const arriving = rows.filter((row) => isBound(to.bindings, topicOf(row, other.stream, other.into)))
+      if (arriving.length === 0) continue
+      const bindings = other.stream === record.stream ? ['#'] : await this.#bindingsAtSource(other.stream)
+      if (!arriving.some(({ topic }) => isBound(bindings, topic))) continue
+      const cause = `'${record.into}' also gets its messages from the link '${name}', by its bindings`
+      const message = `${cause}; unbind it, or upgrade this cluster to machine version ${COPY_GUARDS_VERSION}`
+      throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
+    }
+    // While the link was stopped for this reason, its stream has got messages by its bindings.
+    if (record.problem?.kind === 'setup') await this.checkOpened(record, from, to)
+  }
+
+  /** Whether another link leads into this stream, or did until it was removed. */
+  async leadInto(into: string): Promise<boolean> {
+    return (await this.#list()).some(([, other]) => other.into === into)
+  }
+
+  #find(
+    { offsets }: LinkRecord,
+    searchFrom: readonly number[],
+    isSuspect: (id: number) => boolean,
+    from: EndState,
+    to: EndState,
+  ): Promise<string | undefined> {
+    const ends = { source: this.#source, destination: this.#destination }
+    return findDuplicate({ ...ends, offsets, searchFrom, isSuspect }, from, to)
+  }
+
+  /** Returns none if the stream is gone, or the runner may not read it. */
+  async #bindingsAtSource(stream: string): Promise<readonly string[]> {
+    try {
+      return (await this.#source.sibling(stream).state()).bindings
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+      return []
+    }
+  }
+
+  async #list(): Promise<readonly Named[]> {
+    this.#cached = (await this.#records.all()).filter(([name]) => name !== this.#name)
+    this.#cachedUntilMs = this.#destination.session.clock.now() + this.#cached.length * CACHE_MS_PER_LINK
+    return this.#cached
+  }
+
+  async #recent(): Promise<readonly Named[]> {
+    return this.#destination.session.clock.now() < this.#cachedUntilMs ? this.#cached : await this.#list()
+  }
+}
+
+/** The value of `unchecked` for a link that has dealt with all that its destination has now. */
+export function uncheckedFrom({ partitions }: EndState): number[] {
+  return partitions.map((each) => endsOf(each).stable)
+}
+
+function sourceIdsOf(links: readonly Named[]): Set<number> {
+  return new Set(links.map(([, record]) => streamIdOf(record.source.slice(clusterOf(record).length))))
+}

@@ -1,0 +1,92 @@
+/** A link whose destination is created again. */
+import { expect, it } from 'vitest'
+import { copyOf } from '../../client/link/copy.ts'
+import { CycleFilter } from '../../client/link/cycle-filter.ts'
+import { LinkEnd, messagesOf } from '../../client/link/link-end.ts'
+import { contentOf } from '../../client/publish/pending-transaction.ts'
+import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
+import { get } from '../support/admin.ts'
+import {
+  append,
+  backUp,
+  type Cell,
+  copyAndEnd,
+  createAgain,
+  messagesIn,
+  reset,
+  run,
+  startCell,
+  stopped,
+  untilBodies,
+  untilLink,
+} from './scene.ts'
+
+const CREATED_AGAIN = stopped('setup', "the destination 's' was created again")
+
+/** Leaves the record as a runner of release 0.4.0 writes it. */
+async function forgetDestination({ client }: Cell): Promise<void> {
+  const store = client.store<LinkRecord>(LINKS_STORE)
+  const { destination: _, unchecked: __, ...record } = (await store.get('l'))!.value
+  await store.set('l', record)
+}
+
+it.each([6, 7])(
+  'A link stops until a reset, also after it was removed (machine version %i)',
+  async (machineVersionMax) => {
+    const [a, b] = await Promise.all([startCell(), startCell({}, { machineVersionMax })])
+    await copyAndEnd(a, b, 1)
+    await b.client.admin.removeLink('l')
+    await createAgain(b)
+    await append(a, 2)
+    run(a, b)
+    await untilLink(b, { ...CREATED_AGAIN, lag: 1, copied: 1 })
+    expect(await (await get(b.mesh.url('n1'), '/metrics')).text()).toContain(
+      'meshmq_link_running{link="l",stream="s"} 0',
+    )
+    await expect(b.client.admin.skipLink('l')).rejects.toThrow('reset the link')
+    await reset(a, b, 'first')
+    await untilBodies(b, [1, 2])
+    await createAgain(b)
+    await untilLink(b, CREATED_AGAIN)
+  },
+)
+
+it('A copy that was made for a stream does not reach its successor', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  await append(a, 1)
+  const source = new LinkEnd('source', a.client, 's', undefined)
+  const destination = new LinkEnd('destination', b.client, 's', undefined)
+  const [from, to] = [await source.state(), await destination.state()]
+  const page = await source.page({ identity: from.identity, offsets: [0], waitMs: 0 })
+  const [passage] = await new CycleFilter(from, destination, to).passagesOf(messagesOf(page), 1)
+  await createAgain(b)
+  const content = contentOf([copyOf(passage!, from, to, false)!], [], () => {})
+  await expect(destination.session.publisher.transact(content, {}, undefined)).rejects.toThrow('created again')
+  expect(await messagesIn(b)).toEqual([])
+})
+
+it('A link continues in a restored destination, and stops if that one is created again', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  await copyAndEnd(a, b, 1)
+  const restored = await (await backUp(b))()
+  await append(a, 2)
+  run(a, restored)
+  await untilBodies(restored, [1, 2])
+  await createAgain(restored)
+  await untilLink(restored, CREATED_AGAIN)
+})
+
+it('A link of release 0.4.0 records its destination, unless that lacks the earlier copies', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  await copyAndEnd(a, b, 1)
+  await forgetDestination(b)
+  await append(a, 2)
+  const runner = run(a, b)
+  await untilBodies(b, [1, 2])
+  await runner.close()
+  expect((await b.client.store<LinkRecord>(LINKS_STORE).get('l'))!.value.destination).toBeDefined()
+  await forgetDestination(b)
+  await createAgain(b)
+  run(a, b)
+  await untilLink(b, CREATED_AGAIN)
+})

@@ -1,0 +1,66 @@
+/** What the source removes before a link has copied it. */
+import { expect, it } from 'vitest'
+import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/cluster.ts'
+import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
+import { messagesIn, run, startCell, stopped, untilLink } from './scene.ts'
+
+async function startCompacted(machineVersionMax?: number) {
+  const [a, b] = await Promise.all([startCell({}, { ...KAFKA, machineVersionMax }), startCell()])
+  const kafka = await wireClientOf(a.mesh)
+  await kafka.createTopic('k', 1, { 'cleanup.policy': 'compact,delete', 'retention.ms': '-1' })
+  const admin = await connected(kafkaJsOf(a.mesh).admin())
+  await admin.fetchTopicOffsets('k')
+  const start = () => run(a, b, { stream: 'k', into: 's' })
+  const runner = start()
+  await untilLink(b, { state: 'running' })
+  await runner.close()
+  const deleteBelow = (offset: number) =>
+    admin.deleteTopicRecords({ topic: 'k', partitions: [{ partition: 0, offset: `${offset}` }] })
+  return { a, b, kafka, start, deleteBelow }
+}
+
+it.each([6, 7])(
+  'DeleteRecords in a compacted topic stops a link that has copied nothing yet (machine version %i)',
+  async (version) => {
+    const { b, kafka, start, deleteBelow } = await startCompacted(version)
+    await kafka.produce(
+      'k',
+      [...'xyz'].map((key) => ({ key, value: key })),
+    )
+    await deleteBelow(2)
+    start()
+    await untilLink(b, { ...stopped('gap', 'records'), copied: 0 })
+    await b.client.admin.skipLink('l')
+    await untilLink(b, { state: 'running', copied: 1, skipped: 2, lag: 0 })
+  },
+)
+
+it('Aborted records that the source has removed are no gap', async () => {
+  const { a, b, kafka, start, deleteBelow } = await startCompacted()
+  const transaction = await (await connected(kafkaJsOf(a.mesh).producer({ transactionalId: 'x' }))).transaction()
+  await transaction.send({ topic: 'k', messages: [{ key: 'x', value: 'x' }] })
+  await transaction.abort()
+  await kafka.produce('k', [{ key: 'y', value: 'y' }])
+  await deleteBelow(2)
+  start()
+  await untilLink(b, { state: 'running', copied: 1, skipped: 0, lag: 0 })
+})
+
+it('XDEL stops a link if it deletes an entry that the link has still to copy', async () => {
+  const [a, b] = await Promise.all([startCell({}, REDIS_PORT), startCell()])
+  const redis = redisAt(a.mesh)
+  const add = async () => (await redis.xadd('s', '*', 'field', 'value'))!
+  const copied = await add()
+  await redis.xdel('s', await add())
+  const runner = run(a, b)
+  await untilLink(b, { state: 'running', copied: 1, lag: 0 })
+  await runner.close()
+  await add()
+  await redis.xdel('s', copied, await add())
+  await add()
+  run(a, b)
+  await untilLink(b, { ...stopped('gap', 'single entries up to offset 3'), copied: 1 })
+  await b.client.admin.skipLink('l')
+  await untilLink(b, { state: 'running', copied: 3, lag: 0 })
+  expect(await messagesIn(b)).toHaveLength(3)
+})

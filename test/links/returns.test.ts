@@ -1,0 +1,94 @@
+/** Messages that come back to a cluster that has lost them. */
+import { expect, it } from 'vitest'
+import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/cluster.ts'
+import {
+  append,
+  backUp,
+  type Cell,
+  copyAndEnd,
+  createAgain,
+  messagesIn,
+  run,
+  startCell,
+  untilBodies,
+  untilLink,
+} from './scene.ts'
+
+it('A stream that was created again gets its messages back, and its bound queues and streams do not', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  await a.client.stream('audit').declare({ retention: 'forever', bind: 't' })
+  await a.client.queue('q').declare()
+  await a.client.queue('q').bind('t')
+  await copyAndEnd(a, b, 1, 2)
+  await append(b, 'from the site')
+  await createAgain(a)
+  run(b, a, { maxHops: 1 })
+  await untilBodies(a, [1, 2, 'from the site'])
+  await untilBodies(a, [1, 2, 'from the site'], 'audit')
+  expect(await a.client.queue('q').stats()).toMatchObject({ ready: 3 })
+})
+
+it('Messages come back into a new stream, and into an older one only if their own stream is gone', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  for (const name of ['old', 'older']) await a.client.stream(name).declare({ retention: 'forever' })
+  await a.client.stream('bound').declare({ retention: 'forever', bind: 't' })
+  await copyAndEnd(a, b, 1)
+  await a.client.stream('new').declare({ retention: 'forever' })
+  for (const name of ['old', 'new']) run(b, a, { name, into: name })
+  await untilLink(a, { copied: 0, filtered: 1 }, 'old')
+  await untilBodies(a, [1], 'new')
+  await a.client.stream('s').delete()
+  for (const name of ['older', 'bound']) run(b, a, { name, into: name })
+  await untilBodies(a, [1], 'older')
+  await untilLink(a, { copied: 0, filtered: 1 }, 'bound')
+})
+
+it('A message that two clusters bring back arrives once', async () => {
+  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  await copyAndEnd(a, b, 1)
+  run(a, c)
+  await untilBodies(c, [1])
+  await createAgain(a)
+  run(b, a, { name: 'b', maxHops: 1 })
+  await untilBodies(a, [1])
+  run(c, a, { name: 'c', maxHops: 1 })
+  await untilLink(a, { filtered: 1, lag: 0 }, 'c')
+  expect(await messagesIn(a)).toHaveLength(1)
+})
+
+it('A restored cluster gets from its original only what its backup lacks', async () => {
+  const a = await startCell()
+  await append(a, 'before')
+  const restored = await (await backUp(a))()
+  await append(a, 'after')
+  run(a, restored)
+  await untilLink(restored, { filtered: 1, copied: 1 })
+  await untilBodies(restored, ['before', 'after'])
+})
+
+it.each(['delete', 'compact'])(
+  'A transaction that was open in the backup comes back whole (cleanup.policy %s)',
+  async (policy) => {
+    const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
+    await (await wireClientOf(a.mesh)).createTopic('k', 1, { 'cleanup.policy': policy })
+    const producerOf = ({ mesh }: Cell) =>
+      connected(kafkaJsOf(mesh).producer({ transactionalId: 'x', transactionTimeout: 600_000 }))
+    const record = (key: string) => ({ topic: 'k', messages: [{ key, value: key }] })
+    const producer = await producerOf(a)
+    const earlier = await producer.transaction()
+    await earlier.send(record('earlier'))
+    await earlier.commit()
+    const open = await producer.transaction()
+    await open.send(record('first'))
+    const restore = await backUp(a, KAFKA)
+    await open.send(record('second'))
+    await open.commit()
+    run(a, b, { stream: 'k', into: 's' })
+    await untilLink(b, { copied: 3 })
+    const restored = await restore()
+    run(b, restored, { into: 'k', maxHops: 1 })
+    await untilLink(restored, { state: 'running', copied: 2, filtered: 1, lag: 0 })
+    expect((await messagesIn(restored, 'k')).map(({ key }) => key)).toEqual(['earlier', 'first', 'second'])
+  },
+  180_000,
+)

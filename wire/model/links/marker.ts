@@ -1,0 +1,20 @@
+/**
+ * A marker is a key of the store `meshmq.links`. It says that a stream has a link from some cluster, and so must not get
+ * the copies of other links from that cluster by its bindings (ADR 60). The machine looks markers up, so their form
+ * belongs to its version.
+ */
+import { hashOf } from './hash.ts'
+
+const PREFIX = 'meshmq.linked '
+/** A longer name is replaced by its hash, so that the marker fits into a key. */
+const NAME_CHARACTERS_MAX = 64
+
+export function markerOf(cluster: string, stream: string): string {
+  if (stream.length <= NAME_CHARACTERS_MAX) return `${PREFIX}${cluster} ${stream}`
+  const codes = Array.from(stream, (character) => character.codePointAt(0)!)
+  return `${PREFIX}${cluster} ${stream.length} ${hashOf(codes)}`
+}
+
+export function isMarker(key: string): boolean {
+  return key.startsWith(PREFIX)
+}
