@@ -14,8 +14,12 @@ export function addBucket(registry: Registry, bucket: BucketMetrics): void {
   gauge('meshmq_bucket_waiting_bytes', 'Size of the closed segments without an object', bucket.waitingBytes)
   gauge('meshmq_bucket_deletion_bytes', 'Size of the objects that will be deleted', bucket.deletionBytes)
   gauge('meshmq_bucket_local_bytes', "Size of this node's copies of offloaded segments", bucket.localBytes)
-  gauge('meshmq_bucket_borrowed_objects', 'Objects still to be copied after a restore', bucket.borrowed)
-  gauge('meshmq_bucket_damaged_objects', 'Objects that this node has found missing or damaged', bucket.damaged)
+  gauge(
+    'meshmq_bucket_borrowed_objects',
+    'Objects still to be copied from the folder of another cluster',
+    bucket.borrowed,
+  )
+  gauge('meshmq_bucket_damaged_objects', 'Objects that are missing or damaged', bucket.damaged)
   gauge('meshmq_bucket_lost_objects', 'Objects whose loss was accepted', bucket.lost)
   counter('meshmq_bucket_requests_total', 'Requests for objects, without their retries', bucket.requests)
   counter('meshmq_bucket_errors_total', 'Requests that have failed after their retries', bucket.errors)

@@ -212,10 +212,11 @@ export class NodeBucket {
     claims,
     acceptMissing = false,
   }: Extract<BucketTask, { kind: 'testAccess' }>): Promise<unknown> {
-    const { hasClaims } = this.#options.machine.bucket
+    const { current, hasClaims } = this.#options.machine.bucket
     const problem = bucketProblem(url, undefined, hasClaims)
     if (problem !== undefined) throw new MeshError('Validation', problem)
-    await this.members.test(url)
+    // The outage that has taken the bucket may have taken a member too. The claim protects the objects from its endpoint.
+    await this.members.test(url, hasClaims && Boolean(current?.totals.objects))
     return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
   }
 

@@ -37,10 +37,13 @@ export class BucketMembers {
 
   /**
    * Rejects unless every member can write, read and delete an object there. The others also read this node's test
-   * object, which proves that their endpoints lead to the same store.
+   * object, which proves that their endpoints lead to the same store. With `allowsAbsent`, a minority may be down.
    */
-  async test(url: string): Promise<void> {
+  async test(url: string, allowsAbsent: boolean): Promise<void> {
     const problems = await this.#testAll(url)
+    const { isConnected, others } = this.#options
+    const absent = others().filter((id) => !isConnected(id))
+    if (allowsAbsent && 2 * absent.length <= others().length) for (const id of absent) problems.delete(id)
     if (problems.size > 0) throw new MeshError('Precondition', [...problems.values()].join('; '))
   }
 

@@ -219,6 +219,18 @@ describe('bucket set', () => {
     expect([await cluster.gapsAt(cluster.leader), usageOf(cluster).folder]).toEqual([[8, 9, 10, 11], folder])
   })
 
+  it('changes to a replica while a member is down', async () => {
+    const { cluster, store } = await evictedCluster(3)
+    const replica = cloneOf(store)
+    store.fault = () => 'down'
+    await useStore(cluster, (name) => (name === 'west' ? replica : store))
+    cluster.client = await cluster.connect([cluster.leader])
+    cluster.followers[0]!.crash()
+    await cluster.pass(1_000)
+    await set(cluster, 's3://west/prod')
+    expect(await cluster.gapsAt(cluster.leader)).toEqual([])
+  })
+
   it('recovers from deleted claims', async () => {
     const { cluster, store, evicted } = await evictedCluster(1)
     await cluster.until(() => store.calls.at(-1)!.method === 'list')

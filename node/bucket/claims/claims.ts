@@ -10,7 +10,6 @@ import { pause } from '../../base/clock.ts'
 import type { BucketIdentity, Claim } from '../../machine/index.ts'
 import { forEachAtOnce, proposeUntil } from '../context.ts'
 import { asBucketError, BucketError, type ObjectStore } from '../store.ts'
-import { verifyObject } from '../verify-object.ts'
 import {
   type ComparedClaims,
   compareClaims,
@@ -201,8 +200,9 @@ export class Claims {
       (a, b) => b.index - a.index,
       ({ object }) => !object.isLost,
     )
-    for (const segment of newest) {
-      const error = await verifyObject(options, segment, 'ends').then(() => undefined, asBucketError)
+    for (const { object } of newest) {
+      const reading = options.store(comparison.name).get(object.key, 0, 1, options.signal)
+      const error = await reading.then(() => undefined, asBucketError)
       if (error === undefined) return undefined
       if (!error.isDamage) throw error
     }
