@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { verifyBackup } from '../../node/index.ts'
-import { type Cluster, corruptPage } from '../streams/support/cluster.ts'
+import { Cluster, corruptInLog, corruptPage } from '../streams/support/cluster.ts'
 import { bucketCluster } from './simulated.ts'
 
 const PLENTY = 2 ** 30
@@ -142,4 +142,23 @@ it('a backup names exactly the offsets that a reader loses with damaged pages', 
   expect(missingMessages.length).toBeGreaterThan(8)
   expect(missingMessages.flatMap(({ first, next }) => offsetsOf(first, next - first))).toEqual(gaps)
   expect(streamMessages).toBe(401 - gaps.length)
+})
+
+it('a backup names the messages that were damaged in the log, before and after their seal', async () => {
+  const cluster = await Cluster.start({ nodes: 1 })
+  const { client, leader } = cluster
+  await cluster.run(client.store('store').declare())
+  for (const key of ['a', 'b', 'c']) await cluster.run(client.store('store').set(key, `the value of ${key}`))
+  await cluster.run(client.stream('parts').declare({ retention: 'forever', partitions: 3 }))
+  const { partition, offset } = await cluster.run(client.stream('parts').append('t', 'in a partition', { key: 'k' }))
+  await cluster.append(2, 1_000)
+  await cluster.checkpoint()
+  for (const body of [cluster.confirmed[1]!, 'the value of b', 'in a partition']) corruptInLog(leader, body)
+  await cluster.append(8)
+  const { missingMessages } = await backUp(cluster, {})
+  expect(missingMessages).toEqual([
+    { stream: 'parts', partition, first: offset, next: offset! + 1, isAccepted: false },
+    { stream: 's', partition: 0, first: 1, next: 2, isAccepted: false },
+    { stream: 'store', partition: 0, first: 1, next: 2, isAccepted: false },
+  ])
 })
