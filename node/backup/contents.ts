@@ -12,9 +12,9 @@ import {
   CheckpointFormatError,
   CheckpointReader,
   IndexSet,
+  isFaulty,
   isOffloaded,
   Machine,
-  type OffloadedSegment,
   PAGE_BYTES,
   type StreamSegment,
 } from '../machine/index.ts'
@@ -75,11 +75,6 @@ export interface BucketReference {
   readonly isChecked: boolean
 }
 
-/** Whether the replicated state says that the object is missing or damaged. */
-export function isKnownFaulty({ object }: OffloadedSegment): boolean {
-  return object.isLost
-}
-
 /** `referred` has the segments whose objects the backup relies on. */
 function referenceOf(
   { bucket: { current }, wallMs }: Machine,
@@ -119,7 +114,7 @@ function resolveSegments(
     // A self-contained one must not: its readers would wait for a store that they may never reach.
     if (info.refers && isOffloaded(segment) && !isWhole) {
       kept.add(segment.name)
-      if (!faulty.has(segment.name) && !isKnownFaulty(segment)) {
+      if (!faulty.has(segment.name) && !isFaulty(segment.object)) {
         referred.push(segment)
         continue
       }

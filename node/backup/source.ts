@@ -137,7 +137,7 @@ export class BackupSource {
     ])
     const pin = isMade ? this.#pin(wallNow()) : undefined
     if (pin === undefined) return { bytes: new Uint8Array(0), next: { index } }
-    const referred = refer ? this.#referableSegments(pin) : []
+    const referred = refer ? (pin.references.segments ?? []).filter(isOffloaded) : []
     const missing = await this.#options.entries.missing(pin.references, pin.info.mark.index)
     // A log entry with stream messages that no member has does not block the backup: it is left out, like a lost page.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
@@ -172,17 +172,6 @@ export class BackupSource {
       body,
     ])
     return { bytes, next: { ...place, record: 1, chunk: 0 } }
-  }
-
-  /** The checkpoint's offloaded segments. Throws if another cluster may delete an object before the backup expires. */
-  #referableSegments({ references: { segments = [] } }: Pin): OffloadedSegment[] {
-    const offloaded = segments.filter(isOffloaded)
-    const { current } = this.#options.machine.bucket
-    // The backup does not rely on an object whose loss was accepted.
-    const borrowed = offloaded.filter(({ object }) => !object.isLost && current!.isBorrowed(object)).length
-    if (borrowed === 0) return offloaded
-    const what = `${borrowed} objects are still to be copied from the folder of the cluster that was backed up`
-    throw new MeshError('Precondition', `${what}: try again later, or make a backup without --refer`)
   }
 
   #pin(madeAtMs: number): Pin | undefined {

@@ -10,6 +10,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import {
+  isFaulty,
   isOffloaded,
   isSegmentName,
   Machine,
@@ -19,7 +20,6 @@ import {
   type StreamSegment,
 } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
-import { isKnownFaulty } from './contents.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
 import { Part } from './part.ts'
 import { ReplayedPages } from './replayed-pages.ts'
@@ -97,7 +97,7 @@ async function chooseSegments(
   const offloaded = segments.filter(isOffloaded)
   const including = (isWanted: (segment: OffloadedSegment) => boolean) =>
     segments.filter((each) => !isOffloaded(each) || (files.has(each.name) && isWanted(each)))
-  if (refer) return { included: including(isKnownFaulty), refers: offloaded.length > 0 }
+  if (refer) return { included: including(({ object }) => isFaulty(object)), refers: offloaded.length > 0 }
   // A local copy may be damaged, or short: an install does not complete a file whose segment was offloaded meanwhile.
   const incomplete = new Set<string>()
   for await (const { name, bytes } of pages.of(offloaded.filter(({ name }) => files.has(name))))

@@ -1,13 +1,15 @@
 /** What a backup asks about the objects that it refers to or downloads. */
 import { MeshError } from '../../wire/errors.ts'
 import { inSlices } from '../base/time-slice.ts'
-import { isOffloaded, type OffloadedSegment } from '../machine/index.ts'
+import { isFaulty, type OffloadedSegment } from '../machine/index.ts'
 import type { RemotePages } from '../streams/remote-pages.ts'
+import type { Claims } from './claims/claims.ts'
 import type { BucketContext } from './context.ts'
 import { asBucketError } from './store.ts'
 import type { Verdicts } from './verdicts.ts'
 
 export interface ReferencesOptions extends BucketContext {
+  readonly claims: Pick<Claims, 'confirmOwner'>
   readonly verdicts: Pick<Verdicts, 'isFaulty'>
   readonly reader: Pick<RemotePages, 'read'>
 }
@@ -21,45 +23,54 @@ export class ObjectReferences {
 
   /**
    * Returns the names of the segments whose objects are missing, have another size, or are known to be damaged. It lists
-   * their folders, which takes one request for 1,000 objects. Rejects with MeshError if the store cannot tell.
+   * the cluster's folder, which takes one request for 1,000 objects. Rejects with MeshError if the store cannot tell or
+   * is not the cluster's, and if another cluster may delete one of the other objects before the backup expires.
    */
-  async findFaulty(segments: readonly OffloadedSegment[]): Promise<Set<string>> {
-    const { clock, signal, store } = this.#options
-    const [faulty, folders] = [new Set<string>(), new Set<string>()]
-    const unseen = new Map<string, OffloadedSegment>()
-    await inSlices(clock, segments, (segment) => {
-      const { key } = segment.object
-      if (this.#isKnownFaulty(segment)) return void faulty.add(segment.name)
-      unseen.set(key, segment)
-      folders.add(key.slice(0, key.lastIndexOf('/') + 1))
-    })
-    try {
-      for (const folder of folders) {
-        for await (const page of store().list(folder, signal))
-          for (const { key, bytes } of page) if (unseen.get(key)?.object.bytes === bytes) unseen.delete(key)
-      }
-    } catch (error) {
+  findFaulty(segments: readonly OffloadedSegment[]): Promise<Set<string>> {
+    return this.#findFaulty(segments).catch((error: unknown) => {
+      if (error instanceof MeshError) throw error
       const what = 'the objects that the backup would refer to cannot be checked'
       throw new MeshError('Precondition', `${what}: ${asBucketError(error).message}`)
-    }
-    for (const { name } of unseen.values()) faulty.add(name)
-    return faulty
+    })
   }
 
   /**
    * Whether the store answers that the object lacks each page that is false in `isIntact`, which begins at `page`. False
-   * if the store only fails or is slow.
+   * if the store only fails, is slow, or is not the cluster's.
    */
   async lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean> {
     const read = await this.#options.reader.read(segment, page, isIntact.length)
     return read.isDamage && isIntact.every((isHeld, i) => isHeld || !read.isIntact[i])
   }
 
-  #isKnownFaulty(segment: OffloadedSegment): boolean {
-    const { machine, verdicts } = this.#options
-    // The backup's row is from a checkpoint, so the present row may have a newer verdict.
-    const present = machine.bucket.segment(segment.name)
-    const rows = isOffloaded(present) && present.object.key === segment.object.key ? [segment, present] : [segment]
-    return verdicts.isFaulty(segment) || rows.some(({ object }) => object.isLost)
+  async #findFaulty(segments: readonly OffloadedSegment[]): Promise<Set<string>> {
+    const { claims, clock, machine, signal, store, verdicts } = this.#options
+    const [faulty, unseen] = [new Set<string>(), new Map<string, OffloadedSegment>()]
+    await inSlices(clock, segments, (segment) => {
+      // The segment's row is from a checkpoint, so the verdicts may be newer.
+      if (isFaulty(segment.object) || verdicts.isFaulty(segment)) faulty.add(segment.name)
+      else unseen.set(segment.object.key, segment)
+    })
+    const { path } = machine.bucket.current!
+    await this.#refuseBorrowed(unseen.values())
+    await claims.confirmOwner()
+    // A copy of another cluster has just found that out, and has left the folder.
+    if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(unseen.values())
+    for await (const page of store().list(path, signal))
+      for (const { key, bytes } of page) if (unseen.get(key)?.object.bytes === bytes) unseen.delete(key)
+    for (const { name } of unseen.values()) faulty.add(name)
+    return faulty
+  }
+
+  async #refuseBorrowed(segments: Iterable<OffloadedSegment>): Promise<void> {
+    const { clock, machine } = this.#options
+    const bucket = machine.bucket.current!
+    let borrowed = 0
+    await inSlices(clock, segments, ({ object }) => {
+      if (bucket.isBorrowed(object)) borrowed++
+    })
+    if (borrowed === 0) return
+    const what = `${borrowed} objects are still to be copied from the folder of the cluster that was backed up or copied`
+    throw new MeshError('Precondition', `${what}: try again later, or make a backup without --refer`)
   }
 }

@@ -12,6 +12,7 @@ export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,
   ID_BYTES,
+  isFaulty,
   isOffloaded,
   isPlaceholder,
   isSegmentName,

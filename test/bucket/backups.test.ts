@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { verifyBackup } from '../../node/index.ts'
 import { Cluster, corruptInLog, corruptPage } from '../streams/support/cluster.ts'
-import { bucketCluster } from './simulated.ts'
+import { bucketCluster, SimulatedBucket } from './simulated.ts'
 
 const PLENTY = 2 ** 30
 const refer = true
@@ -36,7 +36,7 @@ describe('a referring backup', () => {
     store.objects.set(second, store.objects.get(second)!.subarray(0, -1))
     const refersTo = expect.objectContaining({ objects: 1 })
     expect(await backUp(cluster, { refer })).toEqual({ ...complete, format: 4, refersTo })
-    store.objects.clear()
+    for (const key of liveKeys()) store.objects.delete(key)
     expect(await backUp(cluster, { refer })).toEqual({ ...complete, format: 4 })
   })
 
@@ -67,6 +67,18 @@ describe('a referring backup', () => {
     await expect(backUp(cluster, { refer }, client)).rejects.toThrow('no member that answers has a copy')
   })
 
+  it("is refused by a copy of the cluster while its objects are in the original's folder", async () => {
+    const { cluster, store, evicted } = await bucketCluster({ nodes: 1 })
+    await cluster.append(7)
+    await evicted()
+    const copy = cluster.copy()
+    await cluster.restart()
+    await cluster.pass(3_000)
+    store.fault = ({ method }) => method === 'copy' && 'down'
+    await copy.restart()
+    await expect(backUp(copy, { refer }, await copy.connect())).rejects.toThrow('still to be copied')
+  })
+
   it('fails with the cause if the store cannot be listed, and waits for a slow one', async () => {
     const { cluster, store, uploaded } = await bucketCluster({ nodes: 1, localBytes: PLENTY })
     await cluster.append(7)
@@ -94,6 +106,18 @@ describe.each([true, false])('a backup with refer: %s', (refer) => {
     expect(await backUp(cluster, { refer, acceptLoss: true })).toMatchObject(lacking(false))
     await cluster.run(admin.acceptObjectLoss(key))
     expect(await backUp(cluster, { refer })).toMatchObject(lacking(true))
+  })
+
+  it('does not take a wrong endpoint for a loss', async () => {
+    const { cluster, evicted } = await bucketCluster({ nodes: 1 })
+    await cluster.append(7)
+    await evicted()
+    const [node, other] = [cluster.leader, new SimulatedBucket()]
+    await cluster.run(node.stop())
+    node.bucket = { open: (clock) => other.open(node.id, clock), localBytes: 0 }
+    await cluster.restart()
+    const backup = backUp(cluster, { refer, acceptLoss: true }, await cluster.connect())
+    await expect(backup).rejects.toThrow(refer ? /cannot be checked: .* last claim/ : /from the bucket: .* last claim/)
   })
 
   it('has the messages of an object that was put back after its loss was accepted', async () => {

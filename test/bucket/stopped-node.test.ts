@@ -96,7 +96,7 @@ it('the rescue of a damaged directory keeps evicted segments, and says what it l
 })
 
 it('a referring backup keeps the rest of a truncated object, and its key for the case that it is put back', async () => {
-  const { store, bodies, file, keyAt, backup, stop, restore } = await startFilled(0, 190, 400_000)
+  const { store, client, bodies, file, dataDir, keyAt, backup, stop, restore } = await startFilled(0, 190, 400_000)
   const key = keyAt(0)
   const object = store.objects.get(key)!
   store.objects.set(key, { ...object, body: object.body.subarray(0, -1) })
@@ -105,11 +105,16 @@ it('a referring backup keeps the rest of a truncated object, and its key for the
   const { missingMessages } = JSON.parse((await backup('--refer', '--accept-loss', '--json')).stdout)
   const [{ first, next }] = missingMessages
   expect(first).toBeGreaterThan(60)
+  await client.admin.checkBucket()
   await stop()
+  // The directory knows that the object is damaged.
+  expect(await backup('--data', dataDir, '--refer')).toMatchObject({ code: 1, stderr: expect.stringContaining(key) })
   store.objects.delete(key)
   const { report, stderr, restored } = await restore()
   expect(report.missingMessages).toEqual(missingMessages)
   expect(stderr).toContain(`stream 's' lacks offsets ${first} to ${next - 1} of partition 0`)
+  // Without any of its objects, the restored cluster cannot tell that this store is the right one.
+  await restored.admin.setBucket('s3://meshmq', { acceptMissing: true })
   await restored.admin.acceptObjectLoss(key)
   expect(await readWithGaps(restored)).toEqual([...bodies].fill(undefined!, first, next))
   store.objects.set(key, object)
@@ -126,7 +131,8 @@ it("an accepted loss is a gap after a self-contained restore, which leaves the o
   const lacks = `stream 's' lacks offsets 4 to 7 of partition 0 (object ${key}, whose loss was accepted)`
   expect(await backup()).toMatchObject({ code: 0, stderr: expect.stringContaining(lacks) })
   await stop()
-  const originals = [keyAt(0), keyAt(8)]
+  const inFolder = () => [...store.objects.keys()].filter((each) => each.startsWith(path.dirname(key)))
+  const originals = inFolder()
   store.fault = '403'
   const { report, stderr, restored } = await restore()
   expect([report.streamMessages, report.refersTo, stderr]).toEqual([6, undefined, expect.stringContaining(lacks)])
@@ -135,6 +141,6 @@ it("an accepted loss is a gap after a self-contained restore, which leaves the o
   store.fault = undefined
   await restored.stream('s').delete()
   await restored.admin.checkBucket({ deleteOrphans: true })
-  expect(originals.filter((each) => store.objects.has(each))).toEqual(originals)
+  expect(inFolder()).toEqual(originals)
   expect(await backup('--data', dataDir, '--refer')).toMatchObject({ code: 0, stderr: expect.stringContaining(lacks) })
 })
