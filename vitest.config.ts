@@ -66,7 +66,7 @@ const projects = [
       'replica/send-window',
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'streams/cleaning/{crashes,random}',
-      'bucket/{claims,losses,nodes,readers,verdicts}',
+      'bucket/{backups,claims,losses,nodes,readers,verdicts}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/kafka/groups/limits',
       'machine/{flows,redis,quotas,kafka/producers}/random',

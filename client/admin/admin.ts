@@ -397,9 +397,7 @@ export class Admin {
    * It fails if an object in the bucket is missing or damaged and no member has a copy, unless that loss was accepted, or
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
-  async *backup(
-    options?: BackupOptions & { readonly acceptLoss?: boolean | undefined },
-  ): AsyncGenerator<Uint8Array, void> {
+  async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
     const signal = signalOf(options)
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)

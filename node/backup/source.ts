@@ -38,7 +38,7 @@ export interface BackupSourceOptions {
   readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
   readonly findLost: (missing: readonly LogIndex[], references: References, signal: AbortSignal) => Promise<LostEntries>
   readonly pages: Pick<PageStore, 'read'>
-  /** See node/bucket/references.ts. */
+  /** See node/bucket/checks/references.ts. */
   readonly objects: {
     findFaulty(segments: readonly OffloadedSegment[]): Promise<ReadonlySet<string>>
     lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean>

@@ -3,12 +3,12 @@
  * A key never leaves that list for a segment, so even a node with an old state deletes no live object.
  */
 import { COMMAND_KEYS_MAX, isOffloaded, segmentNameIn } from '../machine/index.ts'
+import { verifyObject } from './checks/verify-object.ts'
 import type { Claims } from './claims/claims.ts'
 import type { Notices } from './claims/notices.ts'
 import { type BucketContext, forEachAtOnce } from './context.ts'
 import { Failures } from './failures.ts'
 import { asBucketError, BucketError } from './store.ts'
-import { verifyObject } from './verify-object.ts'
 
 const REQUESTS_MAX = 8
 /** The leader deletes. Other members do so only if a key is overdue by this much, since the leader may lack access. */

@@ -5,12 +5,12 @@
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES } from '../machine/index.ts'
 import type { StreamSegments } from '../streams/segments.ts'
+import type { Verdicts } from './checks/verdicts.ts'
+import type { Verifier } from './checks/verifier.ts'
 import type { Claims } from './claims/claims.ts'
 import { type BucketContext, forEachAtOnce } from './context.ts'
 import { Failures } from './failures.ts'
 import { asBucketError } from './store.ts'
-import type { Verdicts } from './verdicts.ts'
-import type { Verifier } from './verifier.ts'
 
 const LOCAL_BYTES = 10 * 1024 ** 3
 /** While the disk is full, each check frees about this much. */

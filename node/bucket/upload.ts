@@ -3,11 +3,11 @@ import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { isOffloaded, type OffloadedSegment, type StreamSegment } from '../machine/index.ts'
 import type { PageStore } from '../streams/page-store.ts'
+import { verifyObject } from './checks/verify-object.ts'
 import type { Claims } from './claims/claims.ts'
 import { type BucketContext, proposeUntil } from './context.ts'
 import { BLOCK_PAGES, blocksOf, ObjectWriter, pagesInBlock } from './object-format.ts'
 import { asBucketError, BucketError, type ObjectStore } from './store.ts'
-import { verifyObject } from './verify-object.ts'
 
 /** An object is not proposed later than this after its upload began. So an older orphan can never become live. */
 export const UPLOAD_MS_MAX = 1_800_000

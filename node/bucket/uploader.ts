@@ -8,12 +8,12 @@
 import { crc32 } from '../base/checksum.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
+import type { Verdicts } from './checks/verdicts.ts'
+import type { Verifier } from './checks/verifier.ts'
 import { Failures } from './failures.ts'
 import type { BucketMembers } from './members.ts'
 import { asBucketError } from './store.ts'
 import { copyObject, encodeObject, type UploadOptions, upload } from './upload.ts'
-import type { Verdicts } from './verdicts.ts'
-import type { Verifier } from './verifier.ts'
 
 /** Every checkpoint has a row for each object, live or to be deleted. With this many of either kind, uploads stop. */
 export const OBJECTS_MAX = 200_000
@@ -39,8 +39,8 @@ export interface UploaderOptions extends UploadOptions {
 export class Uploader {
   readonly failures: Failures
   readonly #options: UploaderOptions
-  /** The damaged objects of which no member has a copy. They have their own alarm, and are no failure of the store. */
-  readonly #irreparable: Failures
+  /** The segments with pages that no member has. They have their own alarms, and are no failure of the store. */
+  readonly #incomplete: Failures
   /** When this node first saw each row as the last of its partition, and as ready for an upload. A seal makes a new row. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
@@ -52,7 +52,7 @@ export class Uploader {
   constructor(options: UploaderOptions) {
     this.#options = options
     this.failures = new Failures(options, 'a segment cannot be uploaded to the bucket')
-    this.#irreparable = new Failures(options, 'a damaged object cannot be replaced')
+    this.#incomplete = new Failures(options, 'a segment lacks pages, and cannot be uploaded')
   }
 
   get isAtLimit(): boolean {
@@ -82,7 +82,7 @@ export class Uploader {
       pending.add(segment.name)
       damaged.push(segment)
     })
-    for (const failures of [this.failures, this.#irreparable]) failures.keep((name) => pending.has(name))
+    for (const failures of [this.failures, this.#incomplete]) failures.keep((name) => pending.has(name))
     // A member that is only slow works from its oldest segment on, so the others begin with its newest.
     this.#queue = [...overdue.reverse(), ...assigned, ...damaged]
     this.#beginNext()
@@ -120,7 +120,8 @@ export class Uploader {
       if (this.#running.size > 0 && this.#runningBytes + bytes > RUNNING_BYTES_MAX) return
       this.#queue.pop()
       if (machine.bucket.segment(name) !== segment || this.#running.has(name) || !this.failures.mayTry(name)) continue
-      if (segment.object?.isLost !== true && !this.#irreparable.mayTry(name)) continue
+      // A borrowed object whose loss has just been accepted can be copied, although its segment is incomplete.
+      if (!this.#incomplete.mayTry(name) && !this.#isLostAndBorrowed(segment)) continue
       if (segment.object === undefined && (this.isAtLimit || !isLocal(segment))) continue
       this.#running.add(name)
       this.#runningBytes += bytes
@@ -137,7 +138,10 @@ export class Uploader {
 
   async #run(segment: StreamSegment): Promise<void> {
     const options = this.#options
-    if (!isOffloaded(segment)) return await upload(options, segment, await encodeObject(options, segment))
+    if (!isOffloaded(segment)) {
+      const parts = await encodeObject(options, segment).catch(asBucketError)
+      return Array.isArray(parts) ? await upload(options, segment, parts) : this.#incomplete.add(segment.name, parts)
+    }
     if (options.verdicts.isFaulty(segment)) return await this.#repair(segment)
     if (!options.machine.bucket.current!.isBorrowed(segment.object)) return
     await copyObject(options, segment).catch(async (error: unknown) => {
@@ -148,7 +152,7 @@ export class Uploader {
 
   async #repair(segment: OffloadedSegment): Promise<void> {
     const options = this.#options
-    const { claims, machine, members, verdicts, verifier } = options
+    const { claims, members, verdicts, verifier } = options
     // The store may have been wrong, or an operator may have put the object back.
     const error = await verifier.verify(segment, 'full')
     if (error === undefined) return await verdicts.record()
@@ -158,9 +162,11 @@ export class Uploader {
       await claims.confirmOwner()
       await members.confirmAgreement()
       await upload(options, segment, parts)
-    } else if (segment.object.isLost && machine.bucket.current!.isBorrowed(segment.object))
-      await copyObject(options, segment)
-    else if (segment.object.isLost) throw parts
-    else this.#irreparable.add(segment.name, parts)
+    } else if (this.#isLostAndBorrowed(segment)) await copyObject(options, segment)
+    else this.#incomplete.add(segment.name, parts)
+  }
+
+  #isLostAndBorrowed({ object }: StreamSegment): boolean {
+    return object?.isLost === true && this.#options.machine.bucket.current!.isBorrowed(object)
   }
 }

@@ -11,6 +11,7 @@ export { rulesOf } from './base/rules.ts'
 export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,
+  folderPathOf,
   ID_BYTES,
   isFaulty,
   isOffloaded,

@@ -156,7 +156,7 @@ describe('with another store on all nodes', () => {
       await cluster.pass(4 * DELETE_AFTER_MS)
       const { admin } = cluster.client
       for (const call of [admin.checkBucket({ full: true }), admin.acceptObjectLoss(keys.at(-1)!)].map((each) =>
-        each.catch(String),
+        each.then(() => '', String),
       ))
         expect(await cluster.run(call)).toContain("lacks the cluster's last claim")
       expect([changesIn(other), liveKeys(), cluster.nodes.map((node) => copiesOn(node).length)]).toEqual([

@@ -1,7 +1,7 @@
 /** The ways to lose data with a bucket, on whole simulated nodes. Those of the machine are in machine/streams/bucket.test.ts. */
 import { describe, expect, it } from 'vitest'
+import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'
 import { UPLOAD_MS_MAX } from '../../node/bucket/upload.ts'
-import { FIRST_PASS_MS } from '../../node/bucket/verifier.ts'
 import { type Cluster, corruptPage, namesOn } from '../streams/support/cluster.ts'
 import { holdSegmentWrites } from '../streams/support/held-writes.ts'
 import { hasAllRuns } from '../support/property.ts'
@@ -119,6 +119,7 @@ describe('a local file stays', () => {
     await cluster.append(10)
     await cluster.until(() => liveKeys().length === 2)
     expect([cluster.segments[0]!.object, await cluster.gapsAt(cluster.leader)]).toEqual([undefined, [1]])
+    expect(warningsOf(cluster.leader)).not.toContain('bucket')
   })
 
   it('while the bucket is down, and nodes start, appends continue and retention runs', async () => {

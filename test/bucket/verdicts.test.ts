@@ -1,6 +1,6 @@
 /** What a cluster knows about damaged objects, through restarts, repairs and copies, on whole simulated nodes. */
 import { expect, it } from 'vitest'
-import { FIRST_PASS_MS } from '../../node/bucket/verifier.ts'
+import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'
 import { Random } from '../support/random.ts'
 import { bucketCluster, warningsOf } from './simulated.ts'
 

@@ -1,7 +1,7 @@
 /** The part of `meshmq bucket set` that examines a store, and writes the claim that makes it the cluster's. */
 import { MeshError } from '../../../wire/errors.ts'
 import { type BucketAddress, bucketUrlOf, type ClaimedBucket } from '../../../wire/model/management/bucket.ts'
-import { faultsOf, findMissing } from '../missing.ts'
+import { faultsOf, findMissing } from '../checks/missing.ts'
 import { compareClaims, describeStore, type FolderOptions, writeClaim } from './folder.ts'
 
 /** Rejects if the cluster has objects, and the store has none of them and none of the cluster's claims. */
@@ -18,13 +18,14 @@ export async function claimBucket(
     const rule = 'the prefix cannot change while the cluster has objects, and a replica must have the same keys'
     throw new MeshError('Precondition', `${rule}: the objects are in ${bucketUrlOf(present)}`)
   }
-  const { expected, missing } = await findMissing(options, name)
+  const expected = machine.bucket.offloaded().filter(({ object }) => !object.isLost)
+  const missing = await findMissing(options, name, expected)
   const compare = () => compareClaims(options, { name, path: `${prefix}${formerFolder}/` })
   const { own, isShared } = formerFolder === '' ? { own: [], isShared: false } : await compare()
-  if (expected > 0 && missing.length === expected && own.length === 0 && !acceptsMissing) {
+  if (expected.length > 0 && missing.length === expected.length && own.length === 0 && !acceptsMissing) {
     throw new MeshError(
       'Precondition',
-      `${describeStore(options, name)} has none of the cluster's ${expected} objects and none of its claims. Correct the ` +
+      `${describeStore(options, name)} has none of the cluster's ${expected.length} objects and none of its claims. Correct the ` +
         "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
     )
   }

@@ -2,6 +2,7 @@
  * A cluster that borrows objects puts a notice into their folder, and renews it until it has copied them. The owner of
  * that folder deletes nothing while a notice is valid (ADR 59).
  */
+import { folderPathOf } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'
 import { Failures } from '../failures.ts'
 import { asBucketError } from '../store.ts'
@@ -65,8 +66,7 @@ export class Notices {
     const wanted = new Set<string>()
     // A damaged object waits for an operator, perhaps for ever. That must not stop the deletions of its owner.
     for (const { object } of bucket.totals.borrowed > 0 ? machine.bucket.offloaded() : []) {
-      if (bucket.isBorrowed(object) && !object.isDamaged)
-        wanted.add(object.key.slice(0, object.key.lastIndexOf('/') + 1))
+      if (bucket.isBorrowed(object) && !object.isDamaged) wanted.add(folderPathOf(object))
     }
     const keys = [...wanted].map((path) => path + NOTICE_PREFIX + folder)
     for (const key of keys) {

@@ -69,6 +69,11 @@ export function isFaulty({ isLost, isDamaged = false }: SegmentObject): boolean 
   return isLost || isDamaged
 }
 
+/** Returns the beginning of the object's key, up to and including the slash after its folder. */
+export function folderPathOf({ key }: SegmentObject): string {
+  return key.slice(0, key.lastIndexOf('/') + 1)
+}
+
 export type OffloadedSegment = StreamSegment & { readonly object: SegmentObject }
 
 export function isOffloaded(segment: StreamSegment | undefined): segment is OffloadedSegment {

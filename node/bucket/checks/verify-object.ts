@@ -1,8 +1,8 @@
 /** Reads one object from the store, not from the cache, and verifies it. */
-import { nextTurn } from '../base/time-slice.ts'
-import type { OffloadedSegment } from '../machine/index.ts'
-import type { BucketContext } from './context.ts'
-import { blocksOf, ObjectTable, tableBytesOf } from './object-format.ts'
+import { nextTurn } from '../../base/time-slice.ts'
+import type { OffloadedSegment } from '../../machine/index.ts'
+import type { BucketContext } from '../context.ts'
+import { blocksOf, ObjectTable, tableBytesOf } from '../object-format.ts'
 
 const REQUEST_BLOCKS = 32
 

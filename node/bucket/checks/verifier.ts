@@ -1,11 +1,11 @@
 /** Verifies objects, on request and each once a day, and passes the results to the verdicts. */
-import { pause } from '../base/clock.ts'
-import type { OffloadedSegment } from '../machine/index.ts'
-import type { Claims } from './claims/claims.ts'
-import type { BucketContext } from './context.ts'
-import { Failures } from './failures.ts'
+import { pause } from '../../base/clock.ts'
+import type { OffloadedSegment } from '../../machine/index.ts'
+import type { Claims } from '../claims/claims.ts'
+import type { BucketContext } from '../context.ts'
+import { Failures } from '../failures.ts'
+import { asBucketError, type BucketError } from '../store.ts'
 import { findMissing } from './missing.ts'
-import { asBucketError, type BucketError } from './store.ts'
 import type { Verdicts } from './verdicts.ts'
 import { type Extent, verifyObject } from './verify-object.ts'
 
@@ -59,7 +59,8 @@ export class Verifier {
   async #search(): Promise<void> {
     this.#isSearchDue = false
     try {
-      const { missing } = await findMissing(this.#options, this.#options.machine.bucket.current!.name)
+      const { bucket } = this.#options.machine
+      const missing = await findMissing(this.#options, bucket.current!.name, bucket.offloaded())
       for (const { object } of missing) await this.#visit(object.key)
     } catch (error) {
       this.#isSearchDue = true

@@ -1,11 +1,12 @@
 /** What a backup asks about the objects that it refers to or downloads. */
-import { MeshError } from '../../wire/errors.ts'
-import { inSlices } from '../base/time-slice.ts'
-import { isFaulty, type OffloadedSegment } from '../machine/index.ts'
-import type { RemotePages } from '../streams/remote-pages.ts'
-import type { Claims } from './claims/claims.ts'
-import type { BucketContext } from './context.ts'
-import { asBucketError } from './store.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { inSlices } from '../../base/time-slice.ts'
+import { isFaulty, type OffloadedSegment } from '../../machine/index.ts'
+import type { RemotePages } from '../../streams/remote-pages.ts'
+import type { Claims } from '../claims/claims.ts'
+import type { BucketContext } from '../context.ts'
+import { asBucketError } from '../store.ts'
+import { findMissing } from './missing.ts'
 import type { Verdicts } from './verdicts.ts'
 
 export interface ReferencesOptions extends BucketContext {
@@ -44,21 +45,19 @@ export class ObjectReferences {
   }
 
   async #findFaulty(segments: readonly OffloadedSegment[]): Promise<Set<string>> {
-    const { claims, clock, machine, signal, store, verdicts } = this.#options
-    const [faulty, unseen] = [new Set<string>(), new Map<string, OffloadedSegment>()]
+    const { claims, clock, machine, verdicts } = this.#options
+    const [faulty, others] = [new Set<string>(), [] as OffloadedSegment[]]
     await inSlices(clock, segments, (segment) => {
       // The segment's row is from a checkpoint, so the verdicts may be newer.
       if (isFaulty(segment.object) || verdicts.isFaulty(segment)) faulty.add(segment.name)
-      else unseen.set(segment.object.key, segment)
+      else others.push(segment)
     })
     const { path } = machine.bucket.current!
-    await this.#refuseBorrowed(unseen.values())
+    await this.#refuseBorrowed(others)
     await claims.confirmOwner()
     // A copy of another cluster has just found that out, and has left the folder.
-    if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(unseen.values())
-    for await (const page of store().list(path, signal))
-      for (const { key, bytes } of page) if (unseen.get(key)?.object.bytes === bytes) unseen.delete(key)
-    for (const { name } of unseen.values()) faulty.add(name)
+    if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(others)
+    for (const { name } of await findMissing(this.#options, machine.bucket.current!.name, others)) faulty.add(name)
     return faulty
   }
 

@@ -3,10 +3,10 @@
  * forget it. The verdict "damaged" loses nothing: it raises an alarm, keeps the local files, and makes the uploader replace
  * the object. Below machine version 7 it stays on this node.
  */
-import { COMMAND_KEYS_MAX, type OffloadedSegment } from '../machine/index.ts'
-import type { Claims } from './claims/claims.ts'
-import { type BucketContext, proposeUntil } from './context.ts'
-import { asBucketError, BucketError } from './store.ts'
+import { COMMAND_KEYS_MAX, type OffloadedSegment } from '../../machine/index.ts'
+import type { Claims } from '../claims/claims.ts'
+import { type BucketContext, proposeUntil } from '../context.ts'
+import { asBucketError, BucketError } from '../store.ts'
 
 const PROPOSAL_MS_MAX = 10_000
 
