@@ -1,6 +1,7 @@
 /**
  * `offload`: appends to and replays of an offloaded stream beside a local one, with a real store on loopback. Then the
- * memory of a node and the time to replace one, at one and at ten times the stream's length.
+ * memory of a node and the time to replace one, at one and at ten times the stream's length. The longer stream also
+ * has many readers at once.
  */
 import { readdirSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
@@ -20,6 +21,7 @@ const SIZE = 1_000
 const BODIES = 4_096
 const WINDOW = 2_000
 const GROWTH = 10
+const READERS = 100
 /** The shorter stream has about this many segments, so that nearly all of a replay comes from the bucket. */
 const SEGMENTS = 30
 const WAIT_MS_MAX = 1_800_000
@@ -79,11 +81,14 @@ async function measure(bench: Bench, messages: number): Promise<Record<string, F
   const short = { 'RSS MB': offloaded['RSS MB'], ...(await replaceNode(bench)) }
   await append(stream, bodies, (GROWTH - 1) * messages)
   await untilEvicted(bench)
+  const longMb = residentMb()
+  const readers = await readAtOnce(bench, stream, GROWTH * messages)
   return {
     'local stream': local,
     'offloaded stream': { ...offloaded, ...ratios },
     [`${messages} messages`]: short,
-    [`${GROWTH * messages} messages`]: { 'RSS MB': residentMb(), ...(await replaceNode(bench)) },
+    [`${GROWTH * messages} messages`]: { 'RSS MB': longMb, ...(await replaceNode(bench)) },
+    [`${READERS} readers`]: readers,
   }
 }
 
@@ -114,6 +119,29 @@ async function replay(stream: Stream, bodies: readonly Buffer[], messages: numbe
     if (!bodies[read++ % BODIES]!.equals(body as Uint8Array)) throw new Error(`message ${read} has another body`)
   }
   if (read !== messages) throw new Error(`the replay has read ${read} of ${messages} messages`)
+}
+
+/** Each reader reads a tenth of the messages between its offset and that of the next one. */
+async function readAtOnce({ client, cluster }: Bench, stream: Stream, messages: number): Promise<Figures> {
+  const downloadedBytes = async () => {
+    const texts = await Promise.all(cluster.urls.map((_, i) => cluster.metrics(i)))
+    return texts.reduce(
+      (sum, text) => sum + Number(text?.match(/^meshmq_bucket_downloaded_bytes_total (.+)$/m)?.[1]),
+      0,
+    )
+  }
+  const distance = Math.floor(messages / READERS)
+  const count = Math.ceil(distance / GROWTH)
+  const read = async (_: unknown, number: number) => {
+    const from = number * distance
+    for await (const { offset } of stream.read({ from: { offset: from } })) if (offset === from + count - 1) return
+  }
+  const [before, startMs] = [await downloadedBytes(), performance.now()]
+  await Promise.all(Array.from({ length: READERS }, read))
+  const rate = (1_000 * READERS * count) / (performance.now() - startMs)
+  const { objectBytes } = (await client.admin.bucketStatus())!
+  const storedBytes = (objectBytes * READERS * count) / messages
+  return { 'replay msgs/s': rate, 'download ratio': ((await downloadedBytes()) - before) / storedBytes }
 }
 
 /** Waits until every node has only the stream's last segment. */

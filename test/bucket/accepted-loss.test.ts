@@ -28,7 +28,9 @@ it('every reader passes exactly the lost messages, at the start, in the middle a
   const firstOf = (key: string) => Number(key.split('/').at(-1)!.split('-')[2])
   const keys = [...store.objects.keys()].filter((key) => key.includes('.seg.')).sort((a, b) => firstOf(a) - firstOf(b))
   const [first, damaged, middle, last] = [keys[0]!, keys[1]!, keys[3]!, keys.at(-1)!]
-  for (const key of [first, middle, last]) store.objects.delete(key)
+  for (const key of [first, middle]) store.objects.delete(key)
+  const whole = store.objects.get(last)!
+  store.objects.set(last, { ...whole, body: whole.body.subarray(0, whole.body.length >> 1) })
   const { body: bytes } = store.objects.get(damaged)!
   bytes[bytes.length >> 1]! ^= 1
   for (const key of [first, damaged, middle, last]) await client.admin.acceptObjectLoss(key)
@@ -61,6 +63,11 @@ it('every reader passes exactly the lost messages, at the start, in the middle a
   })
   await eventually(() => consumed.length >= intact.length)
   expect(consumed).toEqual(intact)
+  const group = stream.group('workers')
+  await group.declare({ start: 'first' })
+  let delivered = 0
+  await channel.consume(group.name, () => delivered++, { noAck: true })
+  await eventually(() => delivered === intact.length)
 
   // An id in front of a loss must be found, although the binary search meets lost entries.
   for (const from of [intact[5]!, firstOf(keys[2]!) + 5, lost[3]!, firstOf(middle) + 5]) {

@@ -6,7 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
 import type { IdRange, RangeRest, SealedIds } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, LoadedEntries, Need } from '../../../wire/redis/results.ts'
-import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
+import { decodedBytesOf, idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { PartitionReader } from '../queries/partition-reader.ts'
 import { keep, LOADED_BYTES, loadedIn } from './loaded-entries.ts'
@@ -24,10 +24,11 @@ const SEARCH_BYTES_PER_ID = 1024
 const REMEMBERED_MAX = 65_536
 /**
  * A Redis transaction that reads sealed entries is sent with this many more entry ids than it needs now, since other
- * consumers may advance the Redis group before the transaction is applied. These entries end after
- * `READ_BYTES_MAX` bytes, since they are read and kept too.
+ * consumers may advance the Redis group before the transaction is applied. Large entries get fewer, up to about
+ * `EXTRA_BYTES`, since the entries are read and kept too.
  */
 const EXTRA_IDS = 64
+const EXTRA_BYTES = 64 * 1024
 /**
  * Once a Redis transaction carries this many ids of one stream, or ids for `LOADED_BYTES` bytes of entries, it gets only
  * a few more ids each time that the machine asks for further ones.
@@ -112,13 +113,13 @@ export class SealedReads {
     const ranges = new Map(known.runs.map((range) => [range[0], range]))
     let ids = known.runs.reduce((sum, [, count, id]) => sum + (id === '' ? 1 : count), 0)
     const wasFull = known.isFull || loaded.bytes >= LOADED_BYTES
-    const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
+    const wanted = Math.min(IDS_MAX - ids, (need.count + extraIdsAt(segments, need.offset)) * 2 ** attempt)
     const count = wasFull ? Math.min(EXTRA_IDS, 2 ** attempt) : wanted
     // The machine skips indexed gaps by itself, so they neither count nor need ids.
     const entriesEnd =
       need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
     let [offset, end] = [need.offset, Math.max(need.offset + count, entriesEnd)]
-    let [bytesLeft, needed] = [wasFull ? READ_BYTES_MAX : LOADED_BYTES - loaded.bytes, need.count]
+    let bytesLeft = wasFull ? READ_BYTES_MAX : LOADED_BYTES - loaded.bytes
     for (const segment of segments) {
       if (segment.next <= offset) continue
       offset = Math.max(offset, segment.first)
@@ -137,8 +138,6 @@ export class SealedReads {
           if (range.isMarker) continue
           for (let at = range.offset; at < offset; at++) keep(loaded, need.streamId, range, at)
           bytesLeft -= range.messages!.reduce((sum, { length }) => sum + length, 0)
-          if (needed > 0 && needed <= range.count) bytesLeft = Math.min(bytesLeft, READ_BYTES_MAX * 2 ** attempt)
-          needed -= range.count
           if (bytesLeft <= 0) break
         }
       }
@@ -214,6 +213,12 @@ export class SealedReads {
     }
     this.#offsets.set(keyOf(segment, id), offset)
   }
+}
+
+function extraIdsAt(segments: readonly StreamSegment[], offset: number): number {
+  const segment = segments.find(({ next }) => offset < next)
+  const size = segment === undefined ? 0 : decodedBytesOf(segment) / (segment.next - segment.first)
+  return Math.min(EXTRA_IDS, Math.floor(EXTRA_BYTES / size))
 }
 
 /** The machine passes these offsets as it does the markers of transactions. */
