@@ -4,6 +4,7 @@ import type { CheckContext } from '../final-checks/context.ts'
 import { checkTable } from './compaction.ts'
 import { checkReadable, type History, type Written } from './history.ts'
 import { groupPosition, readWithKafka, TRANSACTION_TIMEOUT_MS, useTopics } from './kafka.ts'
+import { checkLink, OFFLOADED } from './offloading.ts'
 import { consumeGroup, createGroup, readWithRedis, SHORT_TTL_MS } from './redis.ts'
 import { actorOf, type Context, EVENTS, JOBS, type Role, STREAMS } from './role.ts'
 import { MAIL, readWithSdk } from './sdk.ts'
@@ -31,7 +32,7 @@ export const streamReader: Role = (context) => async () => {
   const { history, random } = context
   const protocol = random.pick(protocols)
   // XRANGE ends before an open transaction, and so does the SDK's reader at a node of release 0.3.0.
-  const mustBeComplete = protocol === 'kafka' || (protocol === 'sdk' && history.isUpgraded)
+  const mustBeComplete = protocol === 'kafka' || (protocol === 'sdk' && history.hasVersion6)
   await readStream(context, protocol, random.pick(STREAMS), mustBeComplete)
   history.counts.streamReads++
 }
@@ -46,6 +47,7 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
   const unexpired = existing(history.expiring)
   if (unexpired.length > 0) throw new Violation('a key expires', unexpired.join(' '))
   const found: Written[] = []
+  const isOffloading = history.confirmed(OFFLOADED).length > 0
   for (const { id, release } of nodes) {
     await runAt(cluster, history, `streams-${id}`, id, async (context) => {
       for (const topic of history.tables.keys()) await checkTable(context, topic)
@@ -56,9 +58,15 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
           found.push(...(await readStream(context, protocol, stream, true)))
         }
       }
+      if (isOffloading) found.push(...(await readStream(context, 'sdk', OFFLOADED, true)))
     })
   }
   const { id, release } = random.pick(nodes)
+  if (isOffloading) {
+    await runAt(cluster, history, 'link', id, async (context) =>
+      checkLink(context, await readStream(context, 'sdk', OFFLOADED, true)),
+    )
+  }
   await runAt(cluster, history, 'audit', id, async (context) => {
     const queues = existing([JOBS, ...history.queues, 'meshmq.dead-letters'])
     for (const queue of queues) found.push(...(await drainQueue(context, queue)))

@@ -27,7 +27,7 @@ export const flowWorker: Role = ({ sdk, history, random, create }) => {
     history.confirm([parent, ...children])
   }
   return async () => {
-    if (!history.isUpgraded) return
+    if (!history.hasVersion6) return
     await declare()
     await createFlow()
     for (const name of [CHILDREN, PARENTS]) {

@@ -57,6 +57,21 @@ export const mutations: readonly Mutation[] = [
     ruleFrom(5, 'countsConfirmedMessages'),
   ),
   mutate(
+    'record no markers of transactions under machine version 6',
+    'under machine version 6, the state is that of release 0.4.0',
+    ruleFrom(7, 'countsConfirmedMessages'),
+  ),
+  mutate('claim the folder before the raise', 'a folder has no claim under machine version 6', [
+    'node/machine/base/rules.ts',
+    '  hasClaims: 7,',
+    '  hasClaims: 6,',
+  ]),
+  mutate('claim no folder after the raise', 'an upgraded cluster claims its folder', [
+    'node/machine/base/rules.ts',
+    '  hasClaims: 7,',
+    '  hasClaims: 8,',
+  ]),
+  mutate(
     'write batches and pipelines under their own kinds before the raise',
     'under machine version 5, release 0.3.0 can apply every frame',
     ruleFrom(5, 'hasExtendedFrames'),

@@ -1,5 +1,5 @@
 /**
- * The programs of these runs: the present one with its adapters, and release 0.3.0. Nodes of that release serve only the
+ * The programs of these runs: the present one with its adapters, and a release. Nodes of that release serve only the
  * SDK, but they apply the entries that the adapters of other nodes write, and must reach the same state.
  */
 import { adapterContextOf } from '../../../node/adapter-context.ts'
@@ -7,13 +7,18 @@ import { createHandler as kafka } from '../../../node/adapters/kafka/adapter.ts'
 import { createHandler as redis } from '../../../node/adapters/redis/adapter.ts'
 import { adapterServicesOf } from '../../../node/adapters/shared/host.ts'
 import { createHandler as sqs } from '../../../node/adapters/sqs/adapter.ts'
+import { BucketError, type ObjectStore } from '../../../node/bucket/store.ts'
+import type { SimulatedBucket } from '../../bucket/simulated.ts'
+import type { Release } from '../../releases/releases.ts'
 import type { AssembledAdapter, Program, ProgramParts } from '../program.ts'
 import { assemblerOf, type CoreParts, type Installations, presentProgram } from '../programs.ts'
 import { importRelease } from '../released-program.ts'
 import { byteSocket } from './byte-socket.ts'
 
-const RELEASE = '56ef0fa7'
-export const RELEASED_MACHINE_VERSION = 5
+interface ReleasedExports extends ProgramParts, CoreParts {
+  readonly BucketError?: typeof BucketError
+}
+
 const exportsOfRelease = `
 export { readCheckpoint } from './dist/node/checkpointing/read-checkpoint.js'
 export { parseNodeOptions } from './dist/node/config/config.js'
@@ -49,11 +54,39 @@ const withAdapters: Program = {
   },
 }
 
-export async function installationsWithAdapters(): Promise<Installations> {
-  const parts = await importRelease<ProgramParts & CoreParts>(RELEASE, exportsOfRelease)
+/** Gives the program's nodes this store. They evict each segment that they have offloaded. */
+function withBucket(program: Program, store: SimulatedBucket, OwnError = BucketError): Program {
+  // A program recognizes only the errors of its own class.
+  const translate = (error: BucketError) => Promise.reject(new OwnError(error.message, error.isDamage))
   return {
-    present: { program: withAdapters },
-    heldBack: { program: withAdapters, machineVersionMax: RELEASED_MACHINE_VERSION },
-    released: { program: { ...parts, machineVersion: RELEASED_MACHINE_VERSION, assemble: assemblerOf(parts) } },
+    ...program,
+    assemble({ config, clock, ...surroundings }) {
+      const opened = store.open(config.id, clock)
+      const translating: ObjectStore = {
+        ...opened,
+        get: (...args) => opened.get(...args).catch(translate),
+        copy: (...args) => opened.copy(...args).catch(translate),
+      }
+      const evicting = { ...config, bucket: { localBytes: 0 } }
+      return program.assemble({ ...surroundings, config: evicting, clock, openObjectStore: () => translating })
+    },
+  }
+}
+
+/** With a `store`, the release must be 0.4.0 or later. */
+export async function installationsWithAdapters(
+  { release, machineVersion }: Release,
+  store: SimulatedBucket | undefined,
+): Promise<Installations> {
+  const { BucketError: ReleasedError, ...parts } = await importRelease<ReleasedExports>(
+    release,
+    store ? `${exportsOfRelease}export { BucketError } from './dist/node/bucket/store.js'` : exportsOfRelease,
+  )
+  const released = { ...parts, machineVersion, assemble: assemblerOf(parts) }
+  const program = store ? withBucket(withAdapters, store) : withAdapters
+  return {
+    present: { program },
+    heldBack: { program, machineVersionMax: machineVersion },
+    released: { program: store ? withBucket(released, store, ReleasedError) : released },
   }
 }

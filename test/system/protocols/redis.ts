@@ -62,7 +62,7 @@ export const redisWorker: Role = ({ name, redis, history, random }) => {
         }
         return history.removed(job)
       }
-      const toFront = history.isUpgraded && random.chance(0.7)
+      const toFront = history.hasVersion6 && random.chance(0.7)
       const replies = await client.transact([remove, [toFront ? 'RPUSH' : 'LPUSH', JOBS, body]])
       if (replies instanceof CallFailed) throw replies
       if (toFront) history.counts.frontPushes++
@@ -118,7 +118,7 @@ export async function readWithRedis({ redis, history }: Context, stream: string)
 export const redisExpirer: Role = ({ name, redis, history, random, create }) => {
   let keys = 0
   return async () => {
-    if (!history.isUpgraded) return
+    if (!history.hasVersion6) return
     const key = `reply-${name}-${++keys}`
     const isList = random.chance(0.7)
     const message = create(key)[0]!

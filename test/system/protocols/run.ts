@@ -1,9 +1,11 @@
 /**
  * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS, SNS
- * and the SDK use the same names. Upgrades begin at release 0.3.0.
+ * and the SDK use the same names. Most upgrades begin at release 0.4.0, with a bucket and a link in use.
  *
  * These runs have seeds of their own, so that a new operation here changes no recorded seed of the other runs.
  */
+import { SimulatedBucket } from '../../bucket/simulated.ts'
+import { type Release, releasesFrom } from '../../releases/releases.ts'
 import type { RunOptions, RunResult } from '../../simulation/result.ts'
 import { Random } from '../../support/random.ts'
 import { noFeatures } from '../features.ts'
@@ -17,8 +19,9 @@ import { flowWorker } from './flows.ts'
 import { History } from './history.ts'
 import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
 import { nameSharer } from './new-names.ts'
+import { checkClaim, forbidEarlyClaims, linkRunner, offloadingWriter } from './offloading.ts'
 import { simulatePlatform } from './platform.ts'
-import { installationsWithAdapters, RELEASED_MACHINE_VERSION } from './programs.ts'
+import { installationsWithAdapters } from './programs.ts'
 import { redisExpirer, redisMember, redisWorker, redisWriter } from './redis.ts'
 import { actorOf } from './role.ts'
 import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
@@ -52,6 +55,8 @@ const SNS_SEEDS = 4
 const TABLE_SEEDS = 5
 /** One seed in this many may have flows. */
 const FLOW_SEEDS = 6
+/** One seed in this many may upgrade from release 0.3.0. */
+const OLDER_RELEASE_SEEDS = 4
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -62,14 +67,17 @@ export async function runProtocolSeed(
 ): Promise<RunResult<RunCounts & ProtocolCounts>> {
   const random = new Random(seed).fork().fork()
   const history = new History()
+  const release = releasesFrom(seed % OLDER_RELEASE_SEEDS === 1 ? '0.3.0' : '0.4.0')[0]!
+  const store = release.machineVersion >= 6 ? new SimulatedBucket() : undefined
   const result = await runSeed(seed, options, undefined, {
-    installations: await installationsWithAdapters(),
+    installations: await installationsWithAdapters(release, store),
     features: noFeatures,
-    adjust,
+    adjust: (swarm) => adjust(swarm, release),
     setUp: (scheduler) => simulatePlatform(scheduler, random.fork()),
     disturb({ workload, shared, network, nodes }) {
       const isActive = () => {
         history.isUpgraded ||= shared.isUpgraded()
+        history.hasVersion6 ||= nodes.every(({ machineVersion }) => machineVersion >= 6)
         return shared.isBusy
       }
       const damage = () => {
@@ -83,8 +91,12 @@ export async function runProtocolSeed(
         ...(seed % TABLE_SEEDS === 0 && { tableWriter }),
         ...(seed % FLOW_SEEDS === 0 && { flowWorker }),
       }
-      for (const [name, role] of Object.entries({ ...roles, ...rare })) {
-        if (!random.chance(ROLE_CHANCE)) continue
+      const isUpgrading = nodes.some((node) => node.release !== 'present')
+      const bucketRoles = store && isUpgrading ? { offloadingWriter, linkRunner } : {}
+      const isRaised = () => nodes.some(({ machineVersion }) => machineVersion > 6)
+      if (store) forbidEarlyClaims(store, isRaised, shared.guard)
+      for (const [name, role] of Object.entries({ ...roles, ...rare, ...bucketRoles })) {
+        if (!(name in bucketRoles) && !random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
           history.counts.failedCalls++
           network.trace.note('failed', name, message)
@@ -93,18 +105,22 @@ export async function runProtocolSeed(
         workload.startGuest(name, actorOf(role, history, { everyMs, isActive, servers: shared.servers, onFailure }))
       }
     },
-    check: (cluster) => audit(history, cluster),
+    async check(cluster) {
+      if (store) await checkClaim(store, history, cluster)
+      await audit(history, cluster)
+    },
   })
+  history.counts.offloadedSegments = store?.segmentKeys.length ?? 0
   return { ...result, counts: { ...result.counts, ...history.counts } }
 }
 
 /** Keeps the faults, and reduces the usual workload to light traffic on a queue that gets none of the shared messages. */
-function adjust({ work, upgrade, ...swarm }: Swarm): Swarm {
+function adjust({ work, upgrade, ...swarm }: Swarm, { machineVersion }: Release): Swarm {
   const light = { publishers: 1, publishesPerSecond: 1, queues: [['a.*']], exclusives: 0, requesters: 0, admins: 0 }
   return {
     ...swarm,
     work: { ...work, ...light, receiversPerQueue: 0, rejectChance: 0, hasTuner: false },
-    upgrade: upgrade && { ...upgrade, from: RELEASED_MACHINE_VERSION },
+    upgrade: upgrade && { ...upgrade, from: machineVersion },
     finalCheck: 'calm',
   }
 }

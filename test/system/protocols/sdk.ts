@@ -39,7 +39,7 @@ export const sdkWriter: Role = (context) => {
 export const sdkWorker: Role = ({ sdk, history, random }) => {
   const declare = once(() => sdk.queue(JOBS).declare())
   return async () => {
-    const mayReject = history.isUpgraded
+    const mayReject = history.hasVersion6
     if (mayReject) await declare()
     const since = history.time
     const options = { max: 2, waitMs: 200, visibilityTimeoutMs: 1_000, autoExtend: false } as const
@@ -67,7 +67,7 @@ export const deadLetterWriter: Role = (context) => {
     await queue.declare({ deadLetter: { topic: FAILED_MAIL } })
   })
   return async () => {
-    if (!history.isUpgraded) return
+    if (!history.hasVersion6) return
     await declare()
     await write(context, MAIL, (body) => queue.send(body, random.chance(0.3) ? { ttlMs: 100 } : {}))
     if (random.chance(0.4)) return

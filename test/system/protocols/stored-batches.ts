@@ -18,7 +18,7 @@ export const batchSharer: Role = (context) => {
   let topics = 0
   return async () => {
     const { sdk, history, random } = context
-    if (!history.isUpgraded) return
+    if (!history.hasVersion6) return
     const topic = `${context.name.replace('.', '-')}-${++topics}`
     await useTopics(context, [topic])
     history.streams.add(topic)
