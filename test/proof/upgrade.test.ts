@@ -9,6 +9,7 @@ import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import type { MeshError } from '../../wire/errors.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
+import { newestOrAll } from '../releases/releases.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
@@ -18,7 +19,7 @@ import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
-/** `rejection`: the error of the release for a directory of the present machine version. */
+/** The releases without streams. `rejection`: the error of the release for a directory of the present machine version. */
 const releases = [
   { release: 'dd7a707', rejection: /membership: format 2 is unknown to this program/ },
   { release: 'a87c527', rejection: /version \d+ of the machine is unknown|install a newer release/ },
@@ -98,12 +99,16 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
   expect(await store.get('theme')).toMatchObject({ value: 'dark', revision })
 }
 
-it.each([
-  { release: 'dd7a707', hasTls: false },
-  { release: 'a87c527', hasTls: false },
-  { release: 'a87c527', hasTls: true },
-  { release: '56ef0fa7', hasTls: false },
-])(
+it.each(
+  newestOrAll([
+    { release: 'dd7a707', hasTls: false },
+    { release: 'a87c527', hasTls: false },
+    { release: 'a87c527', hasTls: true },
+    { release: '56ef0fa7', hasTls: false },
+    { release: 'b61466cc', hasTls: false },
+    { release: 'b61466cc', hasTls: true },
+  ]),
+)(
   'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',
   async ({ release, hasTls }) => {
     const released = releasedBin(release)
@@ -159,7 +164,7 @@ it.each([
   240_000,
 )
 
-it.each(releases)(
+it.each(newestOrAll(releases))(
   'compares states with $release, has streams and stores only after the upgrade, and then refuses the release',
   async ({ release, rejection }) => {
     const released = releasedBin(release)

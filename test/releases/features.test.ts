@@ -120,12 +120,23 @@ async function check(mesh: TestMesh, opened: Opened): Promise<void> {
   }
   const before = await start()
   await before.close()
+  const claims = () => [...(surroundings?.store.objects.keys() ?? [])].filter((key) => key.includes('/claim.'))
+  if (version6) {
+    expect(mesh.node('n1').status().machine.version).toBe(6)
+    expect(claims()).toEqual([])
+  }
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
     const { leader } = statuses()[0]!
     if (leader !== undefined) await requestUpgrade(mesh.url(leader), { authorization: `Bearer ${TOKEN}` })
     return statuses().every(({ machine }) => machine.version === MACHINE_VERSION)
   })
+  if (version6) {
+    await eventually(() => claims().length > 0, { what: "the cluster claims its folder without an operator's step" })
+    // A restored cluster has a folder of its own.
+    const isInOldFolder = (key: string) => key.startsWith(`prod/${version6.bucket.folder}/`)
+    expect(claims().filter((key) => isInOldFolder(key) === isRestored)).toEqual([])
+  }
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
   const client = await start()
   expect(await take(client, 'late')).toEqual(late)
