@@ -151,7 +151,8 @@ export class LinkRunner {
     const isPrepared = value.destination !== undefined && value.unchecked === undefined
     if (isPrepared && nowMs < this.#markerCheckDueMs) return false
     // A runner of release 0.4.0 or `store unset` may have left a marker, or may have resumed a link without one.
-    if (this.#markerCheckDueMs === 0) await this.#records.pruneMarkers().catch(ignoreRefusal)
+    // So may a reset to another cluster.
+    if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
     if (isPrepared && (!to.guardsCopies || (await this.#records.hasMarker(value)))) {
       this.#markerCheckDueMs = nowMs + LINK_HEARTBEAT_MS
