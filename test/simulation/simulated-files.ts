@@ -168,6 +168,11 @@ export class SimulatedFiles implements Files {
     return content.bytes.subarray(0, content.size)
   }
 
+  /** Makes a directory at once, whether or not its parent exists. */
+  addDirectory(path: string): void {
+    this.#directories.add(path)
+  }
+
   /** A copy of each file, by its path. */
   image(): Map<string, Uint8Array> {
     return new Map([...this.#visible.keys()].map((path) => [path, this.contents(path).slice()]))
@@ -175,7 +180,7 @@ export class SimulatedFiles implements Files {
 
   /** Replaces or makes a file and its directory, durably and at once. */
   setContents(path: string, bytes: Uint8Array): void {
-    this.#directories.add(dirname(path))
+    this.addDirectory(dirname(path))
     const content = { bytes: Uint8Array.from(bytes), size: bytes.length }
     this.#visible.set(path, content)
     this.#durable.set(path, content)

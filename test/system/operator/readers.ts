@@ -1,0 +1,140 @@
+/** Reads whole streams with the SDK, Kafka, Redis and their groups, and compares what arrives with the ledger. */
+import { Violation } from '../../simulation/violation.ts'
+import { succeeded } from '../protocols/connections.ts'
+import { idOf } from './ledger.ts'
+import { publish } from './publishers.ts'
+import { READABLE } from './simulation.ts'
+import type { Site } from './site.ts'
+import { ORDERS, TABLE, type World } from './world.ts'
+
+/** Reads the stream with the SDK, and enters its messages in the ledger. Resolves with their ids by offset. */
+export async function read(world: World, site: Site, name: string): Promise<Map<number, number>> {
+  const ledger = site.ledgers.get(name)!
+  const where = `${name} of ${site.name}`
+  let found = new Map<number, number>()
+  await world.until(READABLE, async () => {
+    const [required, gaps] = [[...ledger.known.keys()].filter((offset) => !ledger.mayLack(offset)), [] as number[]]
+    const onGap = ({ offset, count }: { offset: number; count: number }) =>
+      gaps.push(...Array.from({ length: count }, (_, i) => offset + i))
+    found = new Map()
+    for await (const { offset, body } of site.client.stream(name).read({ follow: false, onGap })) {
+      found.set(offset, idOf(body))
+      ledger.see(offset, found.get(offset)!)
+    }
+    const lost = gaps.filter((offset) => !ledger.mayLack(offset))
+    if (lost.length > 0) throw new Violation(READABLE, `${where} has a gap at the offsets ${lost}`)
+    ledger.gaps = [...Array(ledger.first).keys(), ...gaps]
+    // Compaction keeps only the last copy of a message that a reset has repeated.
+    const elsewhere = new Set(name === TABLE ? found.values() : [])
+    const missing = required.filter((offset) => !found.has(offset) && !elsewhere.has(ledger.known.get(offset)!))
+    return missing.length > 0 && `${where} lacks the offsets ${missing}`
+  })
+  world.counts.read += found.size
+  return found
+}
+
+type RedisEntry = [id: string, fields: [name: string, value: string]]
+/** Returns the step that a reader repeats. A step may fail, and the next one continues. */
+type Reader = (world: World, site: Site, receive: (body: unknown) => void) => () => Promise<unknown>
+
+export const readers = {
+  kafkaReads(_, site, receive) {
+    const { kafka } = site.adapters()
+    let offset = site.ledgers.get(ORDERS)!.first
+    return async () => {
+      const options = { isolationLevel: 1, maxWaitMs: 300 }
+      const { records, next } = succeeded(await kafka.use((client) => client.fetch(ORDERS, offset, options)))
+      for (const { value } of records) receive(value)
+      offset = next ?? offset
+    }
+  },
+  redisReads(_, site, receive) {
+    const { redis } = site.adapters()
+    let start = '-'
+    return async () => {
+      const range = ['XRANGE', ORDERS, start, '+', 'COUNT', 30]
+      for (const [id, fields] of await redis.use((client) => client.call<RedisEntry[]>(...range))) {
+        receive(fields[1])
+        start = `(${id}`
+      }
+    }
+  },
+  redisGroupReads: (world, site, receive) => redisGroup(world, site, receive, false),
+  groupReads(world, site, receive) {
+    const group = site.client.stream(ORDERS).group(`group-${world.counts.groupReads}`)
+    let isDeclared = false
+    return async () => {
+      if (!isDeclared) await group.declare()
+      isDeclared = true
+      for (const message of await group.receive({ max: 50, waitMs: 300 })) {
+        receive(message.body)
+        message.ack()
+      }
+    }
+  },
+} satisfies Record<string, Reader>
+
+/** With NOACK, an entry is lost if its reply is. Otherwise the reader takes its pending entries after a failure. */
+export function redisGroup(world: World, site: Site, receive: (body: unknown) => void, noAck: boolean) {
+  const { redis } = site.adapters()
+  const group = `redis-${Math.floor(world.now)}`
+  let from = '0'
+  return () =>
+    redis.use(async (client) => {
+      const id = from
+      from = '0'
+      if (id === '0') await client.call('XGROUP', 'CREATE', ORDERS, group, 0).catch(() => {})
+      const options = [...(noAck ? ['NOACK'] : []), 'COUNT', noAck ? 7 : 30, 'STREAMS', ORDERS, noAck ? '>' : id]
+      const reply = await client.call<[string, RedisEntry[]][] | null>('XREADGROUP', 'GROUP', group, 'c', ...options)
+      const entries = reply?.[0]?.[1] ?? []
+      for (const [, fields] of entries) if (fields !== null) receive(fields[1])
+      if (!noAck && entries.length > 0) await client.call('XACK', ORDERS, group, ...entries.map(([each]) => each))
+      if (id === '>' || entries.length === 0) from = '>'
+    })
+}
+
+/** Runs a reader of `ORDERS` until it has got all that the ledger requires. */
+export async function readWith(world: World, site: Site, name: string, reader: Reader): Promise<void> {
+  const missing = new Set(site.ledgers.get(ORDERS)!.required())
+  const step = reader(world, site, (body) => missing.delete(idOf(body)))
+  await world.until(READABLE, async () => {
+    for (let before = Number.POSITIVE_INFINITY; missing.size > 0 && missing.size < before; await step())
+      before = missing.size
+    return missing.size > 0 && `${name} at ${site.name} do not get the messages ${[...missing]}`
+  })
+}
+
+/** A group of Redis reads with NOACK from cold caches while the store fails again and again. */
+export async function readDuringOutages(world: World): Promise<void> {
+  const { production, noise, stores } = world
+  await world.traffic
+  await production.restart()
+  world.note('readsDuringOutages')
+  await world.calmly(production, async () => {
+    const end = stores.inject(({ method }) => method === 'get' && noise.chance(0.3) && 'down')
+    await readWith(world, production, 'reads with NOACK', (...given) => redisGroup(...given, true))
+    end()
+  })
+}
+
+/** One reader for each object starts at the same time, at a node with an empty cache. */
+export async function readAtOnce(world: World): Promise<void> {
+  const { production } = world
+  await publish(world, production, 30)
+  await production.restart()
+  const [node, ledger] = [world.random.pick(production.nodes), production.ledgers.get(ORDERS)!]
+  await world.calmly(production, async () => {
+    const offsets = (await production.offloaded()).map(({ first }) => first).filter((each) => !ledger.mayLack(each))
+    const clients = await Promise.all(offsets.map(() => production.connect(production.process(), [node])))
+    const readOne = async (offset: number, i: number) => {
+      const from = { offset }
+      for await (const { body } of clients[i]!.stream(ORDERS).read({ from, follow: false, onGap() {} }))
+        return idOf(body)
+      return undefined
+    }
+    world.note('parallelReads', `${offsets.length} at ${node.id}`)
+    const result = await world.attempt(() => Promise.all(offsets.map(readOne)))
+    if (result instanceof Error) throw new Violation('readers of old messages make progress', result.message)
+    await Promise.all(clients.map((client) => client.close()))
+  })
+}
