@@ -22,6 +22,7 @@ const BODIES = 4_096
 const WINDOW = 2_000
 const GROWTH = 10
 const READERS = 100
+const READER_MESSAGES = 10_000
 /** The shorter stream has about this many segments, so that nearly all of a replay comes from the bucket. */
 const SEGMENTS = 30
 const WAIT_MS_MAX = 1_800_000
@@ -121,7 +122,7 @@ async function replay(stream: Stream, bodies: readonly Buffer[], messages: numbe
   if (read !== messages) throw new Error(`the replay has read ${read} of ${messages} messages`)
 }
 
-/** Each reader reads a tenth of the messages between its offset and that of the next one. */
+/** The readers are spread evenly over the stream, and no two read the same message. */
 async function readAtOnce({ client, cluster }: Bench, stream: Stream, messages: number): Promise<Figures> {
   const downloadedBytes = async () => {
     const texts = await Promise.all(cluster.urls.map((_, i) => cluster.metrics(i)))
@@ -131,7 +132,7 @@ async function readAtOnce({ client, cluster }: Bench, stream: Stream, messages: 
     )
   }
   const distance = Math.floor(messages / READERS)
-  const count = Math.ceil(distance / GROWTH)
+  const count = Math.min(distance, READER_MESSAGES)
   const read = async (_: unknown, number: number) => {
     const from = number * distance
     for await (const { offset } of stream.read({ from: { offset: from } })) if (offset === from + count - 1) return

@@ -179,16 +179,25 @@ it('In an offloading stream, groups get only the sealed entries that the sender 
     sender.control({ type: 'setBucket', url: 's3://one' })
     world.apply({ kind: 'node', command: { type: 'folderChosen', folder: 'f' } })
     sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: 16_384, offload: true })
-    for (const group of ['g', 'h'])
+    for (let i = 0; i < 10; i++) {
+      const append = { operations: [{ type: 'append', name: 's', count: 4, creates: false }] } as const
+      client.note(append, apply(append).results[0]!)
+    }
+    for (const group of ['g', 'h']) {
       apply({ operations: [{ type: 'createGroup', name: 's', group, after: '0-0', creates: false }] })
-    for (let step = 0; step < 300; step++) {
+      apply(client.withIds({ operations: [{ type: 'take', name: 's', group, consumer: 'ann', max: 30, holds: true }] }))
+    }
+    for (let step = 0; step < 40; step++) {
       world.timeMs += random.oneOf(0, 1, 40)
       for (const { name, pages } of [...machine.bucket.unoffloaded()].slice(1).map(({ segment }) => segment)) {
         const key = `f/${name}.1`
         world.apply({ kind: 'node', command: { type: 'offloaded', bucket: 'one', key, pages, bytes: 1 } })
+        world.apply({ kind: 'node', command: { type: 'objectsChecked', keys: [key], isDamaged: true } })
         if (random.chance(0.5)) sender.control({ type: 'acceptObjectLoss', key })
       }
-      const drawn = client.transaction().operations.filter(({ type }) => !/delete|expire|trim/.test(type))
+      const drawn = Array.from({ length: 4 }, () => client.transaction().operations)
+        .flat()
+        .filter(({ type }) => /claim|take|acknowledge|erase/.test(type))
       const complete = client.withIds({ operations: drawn })
       const isPredicted = random.chance(0.5)
       const entries = isPredicted
@@ -220,7 +229,7 @@ it('In an offloading stream, groups get only the sealed entries that the sender 
     }
     expectEqual(machine.inspect(brokenInvariants), [])
   })
-  fc.assert(property, { numRuns: Math.max(5, runs(5)), endOnFailure: true })
+  fc.assert(property, { numRuns: Math.max(8, runs(8)), endOnFailure: true })
   const cases = ['unloaded', 'retake', 'claim', 'claimIdle', 'intact in a damaged object', 'lost only for the sender']
   expect([...seen]).toEqual(expect.arrayContaining(cases))
 })
