@@ -118,7 +118,7 @@ export class MissingOffsets {
 
   /** `object` is the object that should have had the messages. */
   addGaps(
-    { name, messages = Number.POSITIVE_INFINITY }: StreamSegment,
+    { name, hasAcceptedLoss = false, messages = Number.POSITIVE_INFINITY }: StreamSegment,
     gaps: readonly Span[],
     object: StreamSegment['object'],
   ): void {
@@ -131,7 +131,14 @@ export class MissingOffsets {
       const first = Math.max(from, retainedFrom)
       if (first >= next) continue
       count += next - first
-      this.#add({ stream, partition, first, next, ...(object && { key: object.key }), isAccepted: !!object?.isLost })
+      this.#add({
+        stream,
+        partition,
+        first,
+        next,
+        ...(object && { key: object.key }),
+        isAccepted: object?.isLost ?? hasAcceptedLoss,
+      })
     }
     this.count += Math.min(count, messages)
   }

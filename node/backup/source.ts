@@ -68,7 +68,7 @@ interface Listing {
   lastUseMs: number
 }
 
-type Wishes = Pick<Query, 'refer' | 'acceptLoss'>
+type PartOptions = Pick<Query, 'refer' | 'acceptLoss'>
 
 export class BackupSource {
   readonly #options: BackupSourceOptions
@@ -107,11 +107,11 @@ export class BackupSource {
   async part(
     user: User,
     place: BackupCursor = { index: this.#options.appliedIndex() },
-    wishes: Wishes = {},
+    options: PartOptions = {},
   ): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
     const { record, chunk, segment, page = 0, entry = 0 } = place
-    if (record === undefined && place.listing === undefined) return this.#begin(place.index, wishes)
+    if (record === undefined && place.listing === undefined) return this.#begin(place.index, options)
     const pin = this.#pins.get(place.index)
     const listing = place.listing === undefined ? undefined : this.#listings.get(place.listing)
     if (pin === undefined || (place.listing !== undefined && listing?.pin !== pin)) {
@@ -122,14 +122,14 @@ export class BackupSource {
     if (record === undefined) return this.#head(pin, place.listing)
     if (chunk !== undefined) return this.#chunks(pin, { ...place, record, chunk })
     if (segment === undefined) return this.#entries(pin, { ...place, record, entry })
-    return this.#pages(pin, { ...place, record, segment, page }, await listing?.faulty, wishes)
+    return this.#pages(pin, { ...place, record, segment, page }, await listing?.faulty, options)
   }
 
   /**
    * Returns the first part of a backup, after making a checkpoint that covers `index`. If that takes longer than
    * `ANSWER_MS`, the part is empty and the client asks again.
    */
-  async #begin(index: LogIndex, { refer }: Wishes): Promise<BackupPart> {
+  async #begin(index: LogIndex, { refer }: PartOptions): Promise<BackupPart> {
     const { checkpointer, clock, objects, wallNow } = this.#options
     const isMade = await Promise.race([
       checkpointer.reach(index).then(() => true),
@@ -233,7 +233,7 @@ export class BackupSource {
     { references: { segments = [] } }: Pin,
     place: BackupCursor & { record: number; segment: number; page: number },
     faulty: ReadonlySet<string> | undefined,
-    wishes: Wishes,
+    options: PartOptions,
   ): Promise<BackupPart> {
     const part = new Part(place.record)
     let { segment: number, page } = place
@@ -246,7 +246,7 @@ export class BackupSource {
         continue
       }
       if (page === 0 && faulty?.has(segment.name)) part.addFaultyObject(segment.name)
-      const { bytes, isIntact } = await this.#read(segment, page, count, wishes)
+      const { bytes, isIntact } = await this.#read(segment, page, count, options)
       for (const range of rangesOf(segment.name, page, bytes, isIntact)) part.addPages(range)
       page += count
     }
@@ -255,7 +255,7 @@ export class BackupSource {
   }
 
   /** Reads pages from this node, the bucket or a member. Rejects unless the backup may lack those that are not intact. */
-  async #read(segment: StreamSegment, page: number, count: number, { acceptLoss }: Wishes): Promise<ReadPages> {
+  async #read(segment: StreamSegment, page: number, count: number, { acceptLoss }: PartOptions): Promise<ReadPages> {
     const { machine, objects, pages } = this.#options
     const read = await pages.read(segment, page, count)
     if (read.isFinal) return read

@@ -14,7 +14,10 @@ const UNUSED_MS = 15_000
 /** A failure is cached for this long, so that readers that retry do not flood a store that is down. */
 const FAILURE_MS = 1_000
 
-/** A reader has passed a `used` block, will probably continue in a `current` one, and has yet to reach an `unused` one. */
+/**
+ * The order in which blocks are evicted. First those that were read to their end (`used`), then those in which a reader has
+ * stopped (`current`), and last those that were downloaded ahead of their reader (`unused`).
+ */
 const PRIORITIES = ['used', 'current', 'unused'] as const
 export type Priority = (typeof PRIORITIES)[number]
 

@@ -95,14 +95,14 @@ export async function findBorrowers({ claims, notices }: DeletionOptions): Promi
 }
 
 /**
- * Rejects with BucketError if the object's segment has another object that this store lacks. That one may have been
+ * Rejects with BucketError if the object's segment has another object that is not intact in this store. That one may have been
  * uploaded to another store, and the object to be deleted may then be the only copy here.
  */
 export async function deleteObject(context: BucketContext, key: string): Promise<void> {
   const { machine, signal, store } = context
   const successor = machine.bucket.segment(segmentNameIn(key) ?? '')
   if (isOffloaded(successor) && !successor.object.isLost) {
-    await verifyObject(context, successor, 'ends').catch((error: unknown) => {
+    await verifyObject(context, successor, 'checksums').catch((error: unknown) => {
       const { message } = asBucketError(error)
       throw new BucketError(`${key} is not deleted, since its replacement cannot be read: ${message}`)
     })

@@ -29,7 +29,7 @@ export class ReadAhead {
     this.#downloads = downloads
   }
 
-  /** Counts a read of the blocks from `first` up to `end`, and downloads as far ahead as its replay has earned. */
+  /** Counts a read of the blocks from `first` up to `end`, and reads ahead. The longer a replay has run, the further. */
   after(segment: OffloadedSegment, first: number, end: number): void {
     const [replays, atMs] = [this.#replays, this.#options.clock.now()]
     for (const [place, replay] of replays) {
@@ -45,8 +45,8 @@ export class ReadAhead {
     replays.set(placeOf(segment, end), { atMs, blocks })
     // The block in which a replay has stopped takes one of its share.
     const share = READ_AHEAD_BYTES / BLOCK_BYTES / replays.size - 1
-    const earned = blocks * Math.max(SHARED_DEPTH_MIN, 1 / replays.size)
-    this.download(segment, end, Math.floor(Math.min(earned, share, AHEAD_BLOCKS_MAX)))
+    const depth = blocks * Math.max(SHARED_DEPTH_MIN, 1 / replays.size)
+    this.download(segment, end, Math.floor(Math.min(depth, share, AHEAD_BLOCKS_MAX)))
   }
 
   /** Begins the downloads of `depth` blocks from `first` on, which may be in the partition's following segments. */

@@ -44,11 +44,11 @@ export function upload(options: UploadOptions, segment: StreamSegment, parts: Ui
 }
 
 /**
- * Lets the store copy a borrowed object into the cluster's folder. An object whose loss was accepted gets its new key
+ * Lets the store copy a borrowed or a former object into the cluster's folder. An object whose loss was accepted gets its new key
  * even if it is damaged or missing, so that the cluster no longer depends on the other folder. Rejects with BucketError.
  */
-export function copyObject(options: UploadOptions, segment: OffloadedSegment): Promise<void> {
-  const { key: from, bytes, isLost } = segment.object
+export function copyObject(options: UploadOptions, segment: OffloadedSegment, source = segment): Promise<void> {
+  const { key: from, bytes, isLost } = source.object
   return giveObject(options, segment, bytes, (store, key) => store.copy(from, key, options.signal), isLost)
 }
 

@@ -8,6 +8,7 @@
 import { crc32 } from '../base/checksum.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
+import { findFormerObject } from './checks/former-object.ts'
 import type { Verdicts } from './checks/verdicts.ts'
 import type { Verifier } from './checks/verifier.ts'
 import { Failures } from './failures.ts'
@@ -157,6 +158,8 @@ export class Uploader {
     const error = await verifier.verify(segment, 'full')
     if (error === undefined) return await verdicts.record()
     if (!error.isDamage) throw error
+    const former = await findFormerObject(options, segment)
+    if (former !== undefined) return await copyObject(options, segment, former)
     const parts = await encodeObject(options, segment).catch(asBucketError)
     if (Array.isArray(parts)) {
       await claims.confirmOwner()

@@ -14,6 +14,7 @@ export {
   folderPathOf,
   ID_BYTES,
   isFaulty,
+  isLossAccepted,
   isOffloaded,
   isPlaceholder,
   isSegmentName,

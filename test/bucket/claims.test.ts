@@ -172,6 +172,21 @@ describe('with another store on all nodes', () => {
     },
   )
 
+  it("the cluster neither moves into its staging system's copy of the bucket, nor evicts there", async () => {
+    const { cluster, store, uploaded, copiesOn } = await bucketCluster({ nodes: 1, localBytes: PLENTY })
+    await cluster.append(14)
+    await uploaded()
+    const [{ folder }, staging, other] = [usageOf(cluster), cluster.copy(), cloneOf(store)]
+    await useStore(staging, () => other, PLENTY)
+    await staging.append(40)
+    await start(cluster)
+    await cluster.pass(5_000)
+    await cluster.checkpoint()
+    await useStore(cluster, () => other)
+    await cluster.pass(15_000)
+    expect([usageOf(cluster).folder, copiesOn(cluster.leader).length]).toEqual([folder, 3])
+  })
+
   it('readers skip nothing, and no object counts as damaged', async () => {
     const { cluster, store, admin, keys } = await evictedCluster(1)
     const saved = store.objects.get(keys[0]!)!
@@ -242,7 +257,7 @@ describe('bucket set', () => {
     expect(warningsOf(cluster.leader)).toBe('')
   })
 
-  it('accepts an empty store only on request, and a return to the first one deletes no original', async () => {
+  it('accepts an empty store only on request, and a return to the first one repairs from the originals', async () => {
     const { cluster, store, uploaded, liveKeys } = await bucketCluster({ nodes: 1, localBytes: PLENTY })
     await cluster.append(10)
     await uploaded()
@@ -259,8 +274,15 @@ describe('bucket set', () => {
     await cluster.pass(8_000)
     await useStore(cluster, () => store)
     expect(await set(cluster, 's3://acme/prod')).toEqual(liveKeys().toSorted())
+    store.fault = ({ method }) => method === 'copy' && 'stalled'
+    await expect(cluster.run(cluster.client.admin.acceptObjectLoss(liveKeys()[0]!))).rejects.toThrow(
+      'an earlier object',
+    )
     await cluster.pass(3 * DELETE_AFTER_MS)
     expect(store.segmentKeys).toEqual(keys.toSorted())
+    store.fault = () => false
+    await cluster.until(() => store.segmentKeys.join() === liveKeys().toSorted().join())
+    expect(await cluster.gapsAt(cluster.leader)).toEqual([])
   })
 })
 

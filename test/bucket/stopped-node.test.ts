@@ -10,7 +10,7 @@ import { runCli } from '../cli/run-cli.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { fill, testFolder, untilEvicted, untilOffloaded } from './real-nodes.ts'
+import { ADAPTERS, fill, redisAt, testFolder, untilEvicted, untilOffloaded } from './real-nodes.ts'
 
 const PLENTY = 2 ** 30
 
@@ -32,11 +32,11 @@ async function startFilled(localBytes: number, count = 14, segmentBytes = 16_384
     runCli(['backup', file, '--force', ...args], { environment: { MESHMQ_SERVERS: mesh.url('n1') } })
   const stop = () => client.close().then(() => mesh.stopNode('n1'))
   const restore = async () => {
-    const copy = closeAfterTest(await TestMesh.prepare(options, 1))
+    const copy = closeAfterTest(await TestMesh.prepare({ ...options, redis: ADAPTERS.redis }, 1))
     const member = ['--id', 'n1', '--cluster', `n1=${copy.url('n1')}`, '--data', copy.dataDir('n1')]
     const { stdout, stderr } = await runCli(['restore', file, ...member, '--json'])
     await (await copy.startNode('n1')).ready()
-    return { report: JSON.parse(stdout), stderr, restored: await copy.client('n1') }
+    return { report: JSON.parse(stdout), stderr, copy, restored: await copy.client('n1') }
   }
   return { store, client, bodies, file, dataDir, keyAt, fileAt, backup, stop, restore }
 }
@@ -134,10 +134,13 @@ it("an accepted loss is a gap after a self-contained restore, which leaves the o
   const inFolder = () => [...store.objects.keys()].filter((each) => each.startsWith(path.dirname(key)))
   const originals = inFolder()
   store.fault = '403'
-  const { report, stderr, restored } = await restore()
+  const { report, stderr, copy, restored } = await restore()
   expect([report.streamMessages, report.refersTo, stderr]).toEqual([6, undefined, expect.stringContaining(lacks)])
   expect(await readWithGaps(restored)).toEqual(bodies.slice(4).fill(undefined!, 0, 4))
   expect(await restored.admin.bucketStatus()).toMatchObject({ objects: 0, deletions: 0, borrowed: 0 })
+  expect((await verifyBackup(restored.admin.backup())).missingMessages).toMatchObject([{ first: 4, isAccepted: true }])
+  const redis = redisAt(copy)
+  expect(await redis.xrange('s', '-', '+')).toHaveLength(6)
   store.fault = undefined
   await restored.stream('s').delete()
   await restored.admin.checkBucket({ deleteOrphans: true })

@@ -9,6 +9,7 @@ import { forEachAtOnce } from '../context.ts'
 import { type DeletionOptions, deleteObject, findBorrowers } from '../deleter.ts'
 import { asBucketError, type ListedObject } from '../store.ts'
 import { encodeObject, UPLOAD_MS_MAX, type UploadOptions } from '../upload.ts'
+import { findFormerObject } from './former-object.ts'
 import { faultsOf } from './missing.ts'
 import type { Verdicts } from './verdicts.ts'
 import type { Verifier } from './verifier.ts'
@@ -96,6 +97,11 @@ export async function confirmLoss(options: CheckOptions, key: string): Promise<v
   await verdicts.record()
   if (error === undefined) throw new MeshError('Precondition', `the object ${key} is intact`)
   if (!error.isDamage) throw error
+  if (await findFormerObject(options, segment))
+    throw new MeshError(
+      'Precondition',
+      `the bucket has an earlier object with the messages of ${key}, which will be copied`,
+    )
   if (Array.isArray(await encodeObject(options, segment).catch(asBucketError)))
     throw new MeshError('Precondition', `a member still has the messages of ${key}, which will be uploaded again`)
 }

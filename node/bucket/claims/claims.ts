@@ -16,6 +16,7 @@ import {
   describeStore,
   type FolderOptions,
   findClaim,
+  followsLastClaim,
   otherStoreText,
   reaches,
   writeClaim,
@@ -34,7 +35,7 @@ const POLL_MS = 200
 const FORMER_CLAIMS_KEPT = 2
 const DELETIONS_MAX = 1_024
 const REQUESTS_MAX = 8
-/** A store without the last claim must have one of so many newest objects. An older copy of the bucket lacks them. */
+/** For a first claim, the store must have one of so many newest objects. An older copy of the bucket lacks them. */
 const NEWEST_OBJECTS = 3
 
 export interface ClaimsOptions extends FolderOptions {
@@ -63,7 +64,7 @@ export class Claims {
   /** The bucket of the last successful comparison, or empty after one that has found another store. */
   #formerBucket: string | undefined
   /** When the last periodic comparison began, and the state that it saw. */
-  #checked = { atMs: Number.NEGATIVE_INFINITY, situation: '' }
+  #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
   /** When this node first saw the state's present claim. */
   #seen: { readonly claim: Claim | undefined; readonly atMs: number }
   #unownedSinceMs: number | undefined
@@ -89,7 +90,7 @@ export class Claims {
     if (!bucket.hasClaims) return
     if (this.isOtherStore) throw new BucketError(this.problem!)
     await findClaim(this.#options, this.#identity()).catch((error: unknown) => {
-      this.#checked.situation = ''
+      this.#checked.stateKey = ''
       throw error
     })
   }
@@ -114,17 +115,17 @@ export class Claims {
     if (!machine.bucket.hasClaims) return
     const [bucket, nowMs] = [machine.bucket.current!, clock.now()]
     if (bucket.claim?.name !== this.#seen.claim?.name) this.#seen = { claim: bucket.claim, atMs: nowMs }
-    const situation = `${bucket.name} ${bucket.path} ${machine.lastTerms(1)[0]?.firstMs} ${this.isOwner || bucket.claim?.name}`
+    const stateKey = `${bucket.name} ${bucket.path} ${machine.lastTerms(1)[0]?.firstMs} ${this.isOwner || bucket.claim?.name}`
     const intervalMs = this.isOwner && this.problem === undefined ? claimIntervalOf(bucket) : RETRY_MS
     const isRenewalDue = this.isOwner && this.problem === undefined && this.#isRenewalDue()
-    if (situation === this.#checked.situation && nowMs - this.#checked.atMs < intervalMs && !isRenewalDue) return
-    this.#checked = { atMs: nowMs, situation }
+    if (stateKey === this.#checked.stateKey && nowMs - this.#checked.atMs < intervalMs && !isRenewalDue) return
+    this.#checked = { atMs: nowMs, stateKey }
     try {
       await this.#maintain()
       this.problem = undefined
     } catch (error) {
       // Without a quorum the comparison says nothing about the store.
-      if (error instanceof MeshError) this.#checked.situation = ''
+      if (error instanceof MeshError) this.#checked.stateKey = ''
       else {
         const { message } = asBucketError(error)
         if (this.problem === undefined && !signal.aborted)
@@ -169,7 +170,7 @@ export class Claims {
     const comparison = { ...identity, ...claims, hasLastClaim: reaches(claims.own, identity.claim) }
     const isOwner = comparison.hasLastClaim && !claims.isShared
     if (!isOwner) this.#owned = undefined
-    const problem = comparison.hasLastClaim ? undefined : await this.#doubtAbout(comparison)
+    const problem = comparison.hasLastClaim ? undefined : await this.#problemWith(comparison)
     const hasNewClaim = !comparison.hasLastClaim && identity.claim?.name !== this.#identity().claim?.name
     if (!this.#isPresent(identity) || hasNewClaim) return await this.#compare()
     if (problem !== undefined) {
@@ -189,10 +190,12 @@ export class Claims {
   }
 
   /** Returns why a store without the cluster's last claim may not be claimed, if there is a reason. */
-  async #doubtAbout(comparison: Comparison): Promise<string | undefined> {
+  async #problemWith(comparison: Comparison): Promise<string | undefined> {
     const options = this.#options
-    // A copy of the cluster deletes our last claim when it has written its own. In any other case it would be there.
-    if (comparison.claim !== undefined && !comparison.isShared) return otherStoreText(options, comparison)
+    if (comparison.claim !== undefined) {
+      const isTakenOver = await followsLastClaim(options, comparison, comparison.foreign)
+      return isTakenOver ? undefined : otherStoreText(options, comparison)
+    }
     const all = options.machine.bucket.offloaded()
     const newest = firstSorted(
       all,

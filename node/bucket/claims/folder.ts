@@ -1,5 +1,5 @@
 /** Lists and writes the claims in a folder of a store, and compares them with the cluster's history (ADR 59). */
-import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
+import { includesPoint, TERMS_KEPT_MAX, type TermSpan } from '../../../wire/model/links/term-history.ts'
 import {
   type BucketIdentity,
   CLAIM_PREFIX,
@@ -11,6 +11,9 @@ import {
 import { type BucketContext, listAll } from '../context.ts'
 import { BucketError } from '../store.ts'
 
+/** The limit for the content of a claim. The most terms that a cluster keeps fit. */
+const CLAIM_BYTES_MAX = 256 * 1024
+
 type Folder = Pick<BucketIdentity, 'name' | 'path'>
 
 export interface FolderOptions extends BucketContext {
@@ -21,7 +24,9 @@ export interface FolderOptions extends BucketContext {
 export interface ComparedClaims {
   /** The cluster's own claims, the oldest first. */
   readonly own: readonly Claim[]
-  /** Whether another cluster has written a claim there. */
+  /** The claims of other clusters, the oldest first. */
+  readonly foreign: readonly Claim[]
+  /** Whether there are such claims. */
   readonly isShared: boolean
 }
 
@@ -37,7 +42,8 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   await catchUp()
   const terms = machine.lastTerms(TERMS_KEPT_MAX)
   const own = claims.filter((claim) => isOwnClaim(claim, terms, machine.bucket.current?.claim))
-  return { own, isShared: own.length < claims.length }
+  const foreign = claims.filter((claim) => !own.includes(claim))
+  return { own, foreign, isShared: own.length < claims.length }
 }
 
 /** Whether one of the claims is `last`, or a later one. Earlier claims are deleted when there are later ones. */
@@ -45,15 +51,38 @@ export function reaches(claims: readonly Claim[], last: Claim | undefined): bool
   return last !== undefined && claims.some(({ index }) => index >= last.index)
 }
 
-/** Rejects with BucketError unless the node's store has this claim or a later one. It needs no leader. */
-export async function findClaim(context: BucketContext, bucket: BucketIdentity): Promise<void> {
-  if (!reaches(await listClaims(context, bucket), bucket.claim)) throw new BucketError(otherStoreText(context, bucket))
+/**
+ * Whether the writer of the newest of these claims has had the cluster's last claim in its history. Only such a writer
+ * can have deleted that claim from the cluster's store. Any other has claimed an older copy of the bucket.
+ */
+export async function followsLastClaim(
+  { signal, store }: BucketContext,
+  { name, path, claim: last }: BucketIdentity,
+  claims: readonly Claim[],
+): Promise<boolean> {
+  const newest = claims.at(-1)
+  if (newest === undefined || last === undefined) return false
+  const content = await store(name).get(path + newest.name, 0, CLAIM_BYTES_MAX, signal)
+  try {
+    return includesPoint(JSON.parse(Buffer.from(content).toString()) as TermSpan[], [last.termFirstMs, last.index])
+  } catch {
+    return false
+  }
 }
 
-/** Writes a claim for the last entry that this node has applied, and returns its name. */
+/** Rejects with BucketError unless the node's store has this claim, or one that has followed it. It needs no leader. */
+export async function findClaim(context: BucketContext, bucket: BucketIdentity): Promise<void> {
+  const claims = await listClaims(context, bucket)
+  if (claims.some(({ name }) => name === bucket.claim?.name) || (await followsLastClaim(context, bucket, claims)))
+    return
+  throw new BucketError(otherStoreText(context, bucket))
+}
+
+/** Writes a claim for the last entry that this node has applied, and returns its name. Its content is the cluster's terms. */
 export async function writeClaim({ machine, signal, store }: BucketContext, { name, path }: Folder): Promise<string> {
-  const claim = claimNameOf(machine.lastTerms(1)[0]!)
-  await store(name).put(path + claim, [Buffer.from(claim)], signal)
+  const terms = machine.lastTerms(TERMS_KEPT_MAX)
+  const claim = claimNameOf(terms.at(-1)!)
+  await store(name).put(path + claim, [Buffer.from(JSON.stringify(terms))], signal)
   return claim
 }
 

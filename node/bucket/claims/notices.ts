@@ -20,7 +20,7 @@ export class Notices {
   readonly #context: BucketContext
   /** The keys of the notices that this process has written, and not deleted. */
   readonly #written = new Set<string>()
-  #checked = { atMs: Number.NEGATIVE_INFINITY, situation: '' }
+  #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
 
   constructor(context: BucketContext) {
     this.#context = context
@@ -32,13 +32,13 @@ export class Notices {
     const { clock, machine } = this.#context
     if (!machine.bucket.hasClaims || !this.failures.mayTry('')) return
     const bucket = machine.bucket.current!
-    const situation = `${bucket.name} ${bucket.path} ${bucket.totals.borrowed > 0}`
-    if (situation === this.#checked.situation && clock.now() - this.#checked.atMs < claimIntervalOf(bucket)) return
+    const stateKey = `${bucket.name} ${bucket.path} ${bucket.totals.borrowed > 0}`
+    if (stateKey === this.#checked.stateKey && clock.now() - this.#checked.atMs < claimIntervalOf(bucket)) return
     const atMs = clock.now()
     try {
       await this.#renew()
       await this.list()
-      this.#checked = { atMs, situation }
+      this.#checked = { atMs, stateKey }
       this.failures.clear()
     } catch (error) {
       this.failures.add('', asBucketError(error))

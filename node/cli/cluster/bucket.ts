@@ -21,7 +21,7 @@ interface Flags extends SessionOptions {
   readonly acceptMissing?: boolean
   readonly deleteOrphans?: boolean
   readonly full?: boolean
-  readonly acceptLoss?: string
+  readonly acceptLoss?: readonly string[]
 }
 
 export function addBucketCommands(program: Command): void {
@@ -58,8 +58,10 @@ export function addBucketCommands(program: Command): void {
     .addOption(
       new Option(
         '--accept-loss <key>',
-        'give up the lost messages of this object, so that readers pass them',
-      ).conflicts(['full', 'deleteOrphans', 'json']),
+        'give up the lost messages of this object, so that readers pass them (repeatable)',
+      )
+        .argParser((key, keys: readonly string[] = []) => [...keys, key])
+        .conflicts(['full', 'deleteOrphans', 'json']),
     )
     .option('--json', 'print a JSON object')
     .addHelpText(
@@ -112,8 +114,12 @@ async function showStatus(options: Flags): Promise<void> {
 async function checkBucket(options: Flags): Promise<void> {
   const { acceptLoss, deleteOrphans, full, json } = options
   if (acceptLoss !== undefined) {
-    await withClient(options, ({ admin }) => admin.acceptObjectLoss(acceptLoss))
-    return printLine(`readers and groups now pass the lost messages of ${acceptLoss}`)
+    return await withClient(options, async ({ admin }) => {
+      for (const key of acceptLoss) {
+        await admin.acceptObjectLoss(key)
+        await printLine(`readers and groups now pass the lost messages of ${key}`)
+      }
+    })
   }
   const check = await withClient(options, ({ admin }) =>
     hintWhile('checking the objects', admin.checkBucket({ deleteOrphans, full })),

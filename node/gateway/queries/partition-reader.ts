@@ -14,6 +14,7 @@ import { nextTurn, runInSlices, TimeSlice } from '../../base/time-slice.ts'
 import {
   decodedBytesOf,
   isInSpans,
+  isLossAccepted,
   type Machine,
   type PartitionView,
   type PlannedRange,
@@ -155,7 +156,7 @@ export class PartitionReader {
 
   /** Whether an operator has accepted the loss of whatever the segment's object lacks. */
   isLossAccepted({ name }: StreamSegment): boolean {
-    return this.#options.replica.machine.bucket.segment(name)?.object?.isLost === true
+    return isLossAccepted(this.#options.replica.machine.bucket.segment(name))
   }
 
   /**

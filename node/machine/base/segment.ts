@@ -52,6 +52,8 @@ export interface StreamSegment {
   readonly timestampMs: number
   /** Set once the segment is in the bucket. It no longer grows then, and nodes may remove their files. */
   readonly object?: SegmentObject
+  /** Set by the restore of a backup that has only the remains of an object whose loss was accepted. */
+  readonly hasAcceptedLoss?: boolean
 }
 
 export interface SegmentObject {
@@ -75,6 +77,11 @@ export function folderPathOf({ key }: SegmentObject): string {
 }
 
 export type OffloadedSegment = StreamSegment & { readonly object: SegmentObject }
+
+/** Whether an operator has accepted that the segment lacks pages, so that all readers may pass them. */
+export function isLossAccepted(segment: StreamSegment | undefined): boolean {
+  return (segment?.object?.isLost ?? segment?.hasAcceptedLoss) === true
+}
 
 export function isOffloaded(segment: StreamSegment | undefined): segment is OffloadedSegment {
   return segment?.object !== undefined

@@ -51,11 +51,14 @@ export function releaseObjects(state: State, stream: Stream): void {
 }
 
 /** Makes the segments local, for the restore of a backup that has their pages. Those named in `kept` keep their objects. */
-export function forgetObjects({ bucket, offloadingStreams }: State, kept?: ReadonlySet<string>): void {
+export function forgetObjects({ bucket, offloadingStreams, rules }: State, kept?: ReadonlySet<string>): void {
   for (const { partitions } of offloadingStreams.values()) {
     for (const partition of partitions) {
-      for (const segment of partition.segments)
-        if (!kept?.has(segment.name)) partition.setObject(bucket, segment, undefined)
+      for (const segment of partition.segments) {
+        if (kept?.has(segment.name)) continue
+        const hasAcceptedLoss = rules.hasClaims && segment.object?.isLost === true
+        partition.setObject(bucket, hasAcceptedLoss ? { hasAcceptedLoss, ...segment } : segment, undefined)
+      }
     }
   }
 }

@@ -133,6 +133,7 @@ export const streamSections = {
       objectBytes: since(6, integer, 0),
       isLost: since(6, flag, false),
       isDamaged: since(7, flag, false),
+      hasAcceptedLoss: since(7, flag, false),
     },
     rows: ({ state, references }) =>
       inPartitions(state, ({ segments }, at) =>
@@ -161,6 +162,7 @@ export const streamSections = {
             objectBytes: segment.object?.bytes ?? 0,
             isLost: segment.object?.isLost ?? false,
             isDamaged: segment.object?.isDamaged ?? false,
+            hasAcceptedLoss: segment.hasAcceptedLoss ?? false,
           }
         }),
       ),
@@ -175,10 +177,12 @@ export const streamSections = {
         objectBytes,
         isLost,
         isDamaged,
+        hasAcceptedLoss,
         ...columns
       } = row
       const segment = {
         ...columns,
+        ...(hasAcceptedLoss && { hasAcceptedLoss }),
         ...(expansionBytes > 0 && { expansionBytes }),
         ...(growthBytes > 0 && { growthBytes }),
         ...(Number.isFinite(messages) && { messages }),

@@ -1,5 +1,7 @@
 /** Tells which pending entries the sender of a transaction can put into its reply without the bucket. */
+
 import type { LoadedOffsets } from '../../../../wire/redis/operations.ts'
+import { isLossAccepted } from '../../base/segment.ts'
 import type { Entries } from './entries.ts'
 
 export class Loaded {
@@ -21,7 +23,7 @@ export class Loaded {
 
   /** The sender's word counts only while the loss of the entry's object is accepted. */
   isLost({ stream, partition }: Entries, offset: number): boolean {
-    return this.#lost.has(keyOf(stream.id, offset)) && partition.segmentAt(offset)?.object?.isLost === true
+    return this.#lost.has(keyOf(stream.id, offset)) && isLossAccepted(partition.segmentAt(offset))
   }
 }
 

@@ -1,0 +1,25 @@
+/** Finds an intact object of a segment that was replaced, but is not deleted yet. */
+import { folderPathOf, type OffloadedSegment } from '../../machine/index.ts'
+import { type BucketContext, listAll } from '../context.ts'
+import { asBucketError } from '../store.ts'
+import { verifyObject } from './verify-object.ts'
+
+/**
+ * Returns the segment with such an object. One exists if the replacement went to a store that the cluster has left again.
+ * An object that is not on the deletion list may have the messages of another cluster. Rejects with BucketError.
+ */
+export async function findFormerObject(
+  context: BucketContext,
+  segment: OffloadedSegment,
+): Promise<OffloadedSegment | undefined> {
+  const { name, deletions } = context.machine.bucket.current!
+  if (deletions.size === 0) return undefined
+  for (const { key, bytes } of await listAll(context, name, `${folderPathOf(segment.object)}${segment.name}.`)) {
+    if (!deletions.has(key)) continue
+    const former = { ...segment, object: { key, bytes, isLost: false } }
+    const error = await verifyObject(context, former, 'full').then(() => undefined, asBucketError)
+    if (error === undefined) return former
+    if (!error.isDamage) throw error
+  }
+  return undefined
+}
