@@ -98,7 +98,7 @@ export class SegmentScan {
 
 /** Collects the missing offsets of a backup's state. Offsets that retention has removed do not count. */
 export class MissingOffsets {
-  /** The number of messages in the ranges. An upper bound if some of their offsets have no message. */
+  /** The number of messages in the ranges. An estimate if the state no longer knows which offsets have none. */
   count = 0
   readonly #ranges: MissingMessages[] = []
   readonly #streams: Machine['streams']
@@ -125,12 +125,12 @@ export class MissingOffsets {
     if (gaps.length === 0) return
     const [id, partition] = name.split('-', 2).map(Number) as [number, number]
     const stream = this.#namesById.get(id)!
-    const retainedFrom = this.#streams.partition(stream, partition)!.offsets.first
+    const view = this.#streams.partition(stream, partition)!
     let count = 0
     for (const [from, next] of gaps) {
-      const first = Math.max(from, retainedFrom)
+      const first = Math.max(from, view.offsets.first)
       if (first >= next) continue
-      count += next - first
+      count += view.countBetween(first, next)
       this.#add({
         stream,
         partition,

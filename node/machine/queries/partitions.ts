@@ -46,6 +46,11 @@ export class PartitionView {
     return { first: (compacted ?? this.#partition).first, stable, next, endsWithDeletion }
   }
 
+  /** Counts the confirmed messages from `first` up to `end`, without transaction markers and aborted or deleted ones. */
+  countBetween(first: number, end: number): number {
+    return Math.max(0, this.#partition.lengthFrom(first) - this.#partition.lengthFrom(end))
+  }
+
   /** The offset of a store's newest current value. Undefined if it has none, or the partition keeps no rows. */
   get newestValueOffset(): number | undefined {
     return this.#partition.compacted?.newestValue?.offset
