@@ -5,6 +5,7 @@ import { withCreationTime } from '../../wire/message/kafka-properties.ts'
 import { withProperties } from '../../wire/message/message.ts'
 import { encodeName } from '../../wire/model/name-escape.ts'
 import { topicProblem } from '../../wire/model/names.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
 import { checkSize } from '../message/encode.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import type { Passage } from './cycle-filter.ts'
@@ -19,7 +20,13 @@ const RETURN_DEDUP_MS = 2 * 60 * 1000
  * Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. `isShared`: other links lead
  * into the destination, and may return the same message.
  */
-export function copyOf(passage: Passage, from: EndState, to: EndState, isShared: boolean): Packed | undefined {
+export function copyOf(
+  passage: Passage,
+  from: EndState,
+  to: EndState,
+  linkSource: string,
+  isShared: boolean,
+): Packed | undefined {
   const { message, decoded, isFiltered, returnsTo } = passage
   if (decoded instanceof Error)
     throw new MeshError('Validation', `the message cannot be decoded: ${decoded.message}`, { cause: decoded })
@@ -38,7 +45,7 @@ export function copyOf(passage: Passage, from: EndState, to: EndState, isShared:
     key: row.key,
     priority: row.priority,
     streamId: to.guardsCopies ? streamIdOf(to.identity) : undefined,
-    linkSource: to.guardsCopies ? from.cluster : undefined,
+    linkSource: to.guardsCopies ? linkSource : undefined,
     skipsBindings: to.guardsCopies && returnsTo ? 1 : undefined,
     dedupId,
     dedupMs: dedupId === undefined ? undefined : RETURN_DEDUP_MS,
@@ -55,4 +62,8 @@ export function topicOf({ topic }: OutgoingDelivery, stream: string, into: strin
   if (topicProblem(topic) === undefined) return topic
   const escaped = encodeName(topic)
   return topicProblem(escaped) === undefined ? escaped : into
+}
+
+export function matchesAny(patterns: readonly string[], topic: string): boolean {
+  return patterns.some((pattern) => topicMatches(pattern, topic))
 }

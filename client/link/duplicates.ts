@@ -61,6 +61,21 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
   return undefined
 }
 
+/** Returns those of the messages that this other stream of their cluster has too. */
+export async function storedIn(end: LinkEnd, state: EndState, messages: readonly StoredMessage[]) {
+  if (messages.length === 0) return new Set<StoredMessage>()
+  const keyOf = (message: StoredMessage) => {
+    const decoded = decode(message)
+    return decoded instanceof Error ? '' : `${message.row.topic} ${fingerprintOf(message, decoded, message.row.wallMs)}`
+  }
+  const times = messages.map(({ row }) => row.wallMs)
+  const [first, last] = [await end.offsetsAt(Math.min(...times)), await end.offsetsAt(Math.max(...times) + 1)]
+  const keys = messages.map(keyOf)
+  const missing = new Set(keys)
+  for await (const page of end.pages(state, first, last)) for (const each of page) missing.delete(keyOf(each))
+  return new Set(messages.filter((_, i) => !missing.has(keys[i]!)))
+}
+
 async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly number[]): Promise<number> {
   const start = latest(
     offsets,

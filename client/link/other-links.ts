@@ -3,9 +3,8 @@ import { MeshError } from '../../wire/errors.ts'
 import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
 import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
 import { endsOf } from '../../wire/model/stream.ts'
-import { topicMatches } from '../../wire/model/topic-match.ts'
 import type { LinkRecords } from '../admin/links.ts'
-import { topicOf } from './copy.ts'
+import { matchesAny, topicOf } from './copy.ts'
 import { findDuplicate } from './duplicates.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 import { isRefusal, Stop } from './stop.ts'
@@ -69,13 +68,12 @@ export class OtherLinks {
   async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     if (messages.length === 0) return
     const rows = [...new Map(messages.map(({ row }) => [row.topic, row])).values()]
-    const isBound = (patterns: readonly string[], topic: string) => patterns.some((each) => topicMatches(each, topic))
     for (const [name, other] of await this.#recent()) {
       if (other.isRemoved || other.into === record.into || clusterOf(other) !== from.cluster) continue
-      const arriving = rows.filter((row) => isBound(to.bindings, topicOf(row, other.stream, other.into)))
+      const arriving = rows.filter((row) => matchesAny(to.bindings, topicOf(row, other.stream, other.into)))
       if (arriving.length === 0) continue
       const bindings = other.stream === record.stream ? ['#'] : await this.#bindingsAtSource(other.stream)
-      if (!arriving.some(({ topic }) => isBound(bindings, topic))) continue
+      if (!arriving.some(({ topic }) => matchesAny(bindings, topic))) continue
       const cause = `'${record.into}' also gets its messages from the link '${name}', by its bindings`
       const message = `${cause}; unbind it, or upgrade this cluster to machine version ${COPY_GUARDS_VERSION}`
       throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
@@ -87,6 +85,21 @@ export class OtherLinks {
   /** Whether another link leads into this stream, or did until it was removed. */
   async leadInto(into: string): Promise<boolean> {
     return (await this.#list()).some(([, other]) => other.into === into)
+  }
+
+  /** The other links from this cluster into this stream. */
+  async into(stream: string, cluster: string): Promise<LinkRecord[]> {
+    const records = (await this.#recent()).map(([, record]) => record)
+    return records.filter((each) => !each.isRemoved && each.into === stream && clusterOf(each) === cluster)
+  }
+
+  pruneMarkers(): Promise<void> {
+    return this.#records.pruneMarkers()
+  }
+
+  /** Makes the next call read the records again. */
+  forget(): void {
+    this.#cachedUntilMs = Number.NEGATIVE_INFINITY
   }
 
   #find(

@@ -32,6 +32,7 @@ import {
   messagesOf,
   type StoredMessage,
 } from './link-end.ts'
+import { LinkedStreams } from './linked-streams.ts'
 import { OtherLinks, uncheckedFrom } from './other-links.ts'
 import { ReturnedMessages } from './returned-messages.ts'
 import { isRefusal, isTransient, Stop } from './stop.ts'
@@ -66,6 +67,7 @@ export class LinkRunner {
   readonly #destination: LinkEnd
   readonly #records: LinkRecords
   readonly #others: OtherLinks
+  readonly #linked: LinkedStreams
   readonly #returned: ReturnedMessages
   readonly #context: SessionContext
   /** The state of the source before the next read. Undefined after an error. */
@@ -87,6 +89,7 @@ export class LinkRunner {
     this.#destination = new LinkEnd('destination', to, into, signal)
     this.#records = new LinkRecords(to.store(LINKS_STORE), signal)
     this.#others = new OtherLinks(settings.name, this.#records, this.#source, this.#destination)
+    this.#linked = new LinkedStreams(this.#source, this.#destination, this.#others)
     this.#returned = new ReturnedMessages(this.#destination)
     this.#context = this.#destination.session.context()
   }
@@ -213,6 +216,7 @@ export class LinkRunner {
     const hasReturns = passages.some(({ isFiltered, returnsTo }) => returnsTo && !isFiltered)
     const isShared = hasReturns && (await this.#others.leadInto(record.into))
     if (isShared) passages = await this.#returned.filter(passages, to)
+    const linkSourceOf = await this.#linked.decide(messages, from, to)
     for (;;) {
       const batch = messages.slice(0, this.#batchMax)
       const offsets = batch.length === messages.length ? offsetsAfter(page) : offsetsAfterBatch(page, batch)
@@ -220,12 +224,15 @@ export class LinkRunner {
       const nextMs =
         (messages[batch.length] ?? batch.at(-1))?.row.wallMs ?? record.behindSinceMs ?? from.terms.at(-1)!.lastMs
       try {
-        const copies = passages.slice(0, batch.length).flatMap((each) => copyOf(each, from, to, isShared) ?? [])
+        const copies = passages
+          .slice(0, batch.length)
+          .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), isShared) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
         return await this.#commit(copies, { ...record, offsets, seen, lag, behindSinceMs, copied, filtered }, revision)
       } catch (error) {
         if (!isRefusal(error) || batch.length === 0) throw error
+        if (await this.#linked.learnFrom(error)) return
         checkDestination(record, from, await this.#destination.state())
         this.#batchMax = Math.ceil(batch.length / 2)
         if (batch.length > 1) continue

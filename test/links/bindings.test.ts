@@ -7,6 +7,7 @@ import {
   type Cell,
   copyAndEnd,
   createAgain,
+  messagesIn,
   PATIENTLY,
   reset,
   run,
@@ -122,4 +123,20 @@ it('With a destination of machine version 6, a link stops until its stream is un
   await reset(a, b, 'new', 'audit')
   await append(a, 2)
   await untilBodies(b, [1, 2], 'audit')
+})
+
+it('A linked stream gets by its bindings the copies that its own source lacks', async () => {
+  const [a, b] = await startPair()
+  await a.client.stream('audit').unbind('t')
+  run(a, b)
+  await untilMarkers(b, 1)
+  run(a, b, AUDIT)
+  await untilMarkers(b, 2)
+  await append(a, 'only in s')
+  await untilLink(b, { copied: 1 })
+  await a.client.stream('audit').append('t', 'in both')
+  await untilLink(b, { copied: 2 })
+  await untilLink(b, { copied: 1 }, 'audit')
+  for (const stream of ['s', 'audit'])
+    expect((await messagesIn(b, stream)).map(({ body }) => body)).toEqual(['only in s', 'in both'])
 })

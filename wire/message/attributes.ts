@@ -60,7 +60,7 @@ export interface MessageAttributes {
    * copies of links, and exist since machine version 7.
    */
   readonly streamId?: number | undefined
-  /** With `stream`: the cluster that the copy comes from. Bound streams with a link from that cluster do not get it. */
+  /** With `stream`: the cluster that the copy comes from, and which bound streams with a link from there get it. */
   readonly linkSource?: string | undefined
   /** With `stream`: 1 if no other stream and no queue gets the message. */
   readonly skipsBindings?: number | undefined

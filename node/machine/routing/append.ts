@@ -6,7 +6,7 @@
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { LINKS_STORE } from '../../../wire/model/links/link.ts'
-import { markerOf } from '../../../wire/model/links/marker.ts'
+import { decisionOf, markerOf, undecidedText } from '../../../wire/model/links/marker.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { notAStoreText, readKeyWrite, replacedStreamText, storeDestination } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -69,6 +69,12 @@ function copyRoute(
   if (forbidden !== undefined) return forbidden
   if (skipsBindings) return { queues: [], streams: [target], target, cost: route.cost }
   const markers = state.streams.get(LINKS_STORE)?.compacted
-  const isLinked = (stream: Stream) => markers?.get(markerOf(linkSource!, stream.name)) !== undefined
+  const [cluster, decisions] = linkSource!.split(' ')
+  const says = (stream: Stream, getsCopy: boolean) =>
+    decisions?.includes(decisionOf(stream.name, getsCopy)) ?? !getsCopy
+  const isLinked = (stream: Stream) =>
+    markers?.get(markerOf(cluster!, stream.name)) !== undefined && !says(stream, true)
+  const undecided = route.streams.find((stream) => stream !== target && isLinked(stream) && !says(stream, false))
+  if (undecided !== undefined) return { code: 'Precondition', message: undecidedText(undecided.name) }
   return { ...route, streams: route.streams.filter((stream) => stream === target || !isLinked(stream)) }
 }

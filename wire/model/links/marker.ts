@@ -18,3 +18,23 @@ export function markerOf(cluster: string, stream: string): string {
 export function isMarker(key: string): boolean {
   return key.startsWith(PREFIX)
 }
+
+const DECISION_DIGITS = 4
+
+/**
+ * The attribute `linkSource` is the source's cluster, a space, and a decision for each bound stream with a marker:
+ * whether it gets the copy. If it is only the cluster, none of them does.
+ */
+export function decisionOf(stream: string, getsCopy: boolean): string {
+  const hash = hashOf(Array.from(stream, (character) => character.codePointAt(0)!)) % 36 ** DECISION_DIGITS
+  return (getsCopy ? '+' : '-') + hash.toString(36).padStart(DECISION_DIGITS, '0')
+}
+
+export function undecidedText(stream: string): string {
+  return `the copy does not say whether the linked stream '${stream}' gets it`
+}
+
+/** Returns the stream if the error's message has an `undecidedText`. */
+export function undecidedStreamIn(message: string): string | undefined {
+  return /the copy does not say whether the linked stream '(.+)' gets it/.exec(message)?.[1]
+}
