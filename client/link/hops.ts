@@ -2,12 +2,23 @@
  * Each copy has the property `via`, which lists the streams that the message has left. It is not a header, so consumers
  * see the publisher's headers unchanged.
  */
+import { historyOf } from '../../wire/message/dead-letter-history.ts'
 import { decodeMessage, type MessageProperties } from '../../wire/message/message.ts'
 import { endOfLog, type LogPoint } from '../../wire/model/links/term-history.ts'
 import type { EndState, StoredMessage } from './link-end.ts'
 
-/** Where and when a message was stored before a link copied it. Runners of release 0.4.0 write no `place`. */
-export type Hop = readonly [cluster: string, identity: string, termFirstMs: number, wallMs: number, place?: Place]
+/**
+ * Where and when a message was stored before a link copied it, and how often it had been dead-lettered. Runners of
+ * release 0.4.0 write neither `place` nor `deaths`.
+ */
+export type Hop = readonly [
+  cluster: string,
+  identity: string,
+  termFirstMs: number,
+  wallMs: number,
+  place?: Place,
+  deaths?: number,
+]
 /** The message was confirmed at the point `readAt` of its cluster's log, or earlier. */
 export type Place = readonly [stream: string, partition: number, offset: number, readAt: LogPoint]
 
@@ -17,17 +28,20 @@ export interface Decoded {
   readonly hops: readonly Hop[]
 }
 
-export function hopOf({ partition, offset, row: { wallMs } }: StoredMessage, from: EndState): Hop {
+export function hopOf({ partition, offset, row: { wallMs, message } }: StoredMessage, from: EndState): Hop {
   const term = from.terms.findLast(({ firstMs, lastMs }) => firstMs <= wallMs && wallMs <= lastMs) ?? from.terms[0]!
   const place: Place = [from.stream, partition, offset, endOfLog(from.terms)]
-  return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place]
+  return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deathsOf(message)]
 }
 
 /** Returns the error if the bytes are not a message. */
 export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)
-    return { body, properties, hops: Array.isArray(properties?.via) ? properties.via.filter(isHop) : [] }
+    const hops = Array.isArray(properties?.via) ? properties.via.filter(isHop) : []
+    // The dead letter of a copy keeps its properties, but is a new message, which no other cluster has had.
+    const deaths = hops.at(-1)?.[5]
+    return { body, properties, hops: deaths === undefined || deaths === deathsOf(row.message) ? hops : [] }
   } catch (error) {
     return error as Error
   }
@@ -35,6 +49,10 @@ export function decode({ row }: StoredMessage): Decoded | Error {
 
 export function hopsIn(decoded: Decoded | Error): readonly Hop[] {
   return decoded instanceof Error ? [] : decoded.hops
+}
+
+function deathsOf(message: Uint8Array): number {
+  return historyOf(message)?.deaths.reduce((sum, { count }) => sum + count, 0) ?? 0
 }
 
 /** Any publisher can set the property. */

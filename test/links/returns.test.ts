@@ -92,3 +92,17 @@ it.each(['delete', 'compact'])(
   },
   180_000,
 )
+
+it('The dead letter of a copy is a new message, which goes to the origin of the copy once', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  for (const { client } of [a, b]) await client.stream('dead').declare({ retention: 'forever' })
+  await b.client.queue('q').declare({ ttlMs: 1, deadLetter: 'dead' })
+  await b.client.queue('q').bind('t')
+  await copyAndEnd(a, b, 1)
+  await untilBodies(b, [1], 'dead')
+  run(b, a, { name: 'dead', stream: 'dead', maxHops: 1 })
+  await untilLink(a, { lag: 0 }, 'dead')
+  expect(await messagesIn(a, 'dead')).toHaveLength(1)
+  run(a, b, { name: 'dead', stream: 'dead' })
+  await untilLink(b, { copied: 0, filtered: 1 }, 'dead')
+})
