@@ -114,7 +114,8 @@ export class LinkRecords {
 /** Returns the record of a link that passes over the messages at which it has stopped. */
 export function afterSkip(name: string, { problem, afterRefused, ...record }: LinkRecord): LinkRecord {
   if (problem?.kind === 'gap') return { ...record, skipsGaps: true }
-  if (afterRefused !== undefined) return { ...record, offsets: afterRefused, skipped: record.skipped + 1 }
+  if (afterRefused !== undefined)
+    return { ...record, offsets: afterRefused, deletedAhead: undefined, skipped: record.skipped + 1 }
   throw new MeshError(
     'Precondition',
     `the link '${name}' has nothing to skip: ${problem?.message ?? 'it has not stopped'}`,

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { LinkRecord } from '../../wire/model/links/link.ts'
 import { includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
 import { messageCount, replacedStreamText } from '../../wire/model/stream.ts'
-import { destinationOf, type EndState, isSameTerm, lagOf, sourceOf } from './link-end.ts'
+import { destinationOf, type EndState, isSameTerm, type LinkEnd, lagOf, sourceOf } from './link-end.ts'
 import { Stop } from './stop.ts'
 
 export function checkSource({ source, seen, stream }: LinkRecord, state: EndState): void {
@@ -48,6 +48,18 @@ export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: 
   const { deletedEnd = 0 } = from
   if (deletedEnd > Math.max(deletedBelow, offsets[0] ?? 0))
     throw gapOf(`single entries up to offset ${deletedEnd - 1}`, from, offsets)
+}
+
+/**
+ * Finds the deletions below an older one, which leave the source's `deletedEnd` unchanged. Returns `deletedAhead` for
+ * the position `next`.
+ */
+export async function checkDeletedAhead(record: LinkRecord, next: readonly number[], source: LinkEnd, from: EndState) {
+  const { offsets, deletedAhead = Number.POSITIVE_INFINITY } = record
+  if ((from.deletedEnd ?? 0) <= (offsets[0] ?? 0)) return undefined
+  const [now = 0, after] = await source.deletedFrom(offsets, next)
+  if (now > deletedAhead) throw gapOf(`single entries from offset ${offsets[0]} on`, from, offsets)
+  return after
 }
 
 export function gapOf(what: string, from: EndState, offsets: readonly number[]): Stop {

@@ -29,7 +29,10 @@ export interface StoredMessage {
   readonly row: OutgoingDelivery
 }
 
-export type LinkPosition = Pick<LinkRecord, 'source' | 'offsets' | 'seen' | 'deletionsFrom' | 'deletedBelow' | 'lag'>
+export type LinkPosition = Pick<
+  LinkRecord,
+  'source' | 'offsets' | 'seen' | 'deletionsFrom' | 'deletedBelow' | 'deletedAhead' | 'lag'
+>
 
 export class LinkEnd {
   readonly session: Session
@@ -75,8 +78,15 @@ export class LinkEnd {
       seen: endOfLog(state.terms),
       deletionsFrom: state.completeFrom,
       deletedBelow: state.deletedEnd,
+      deletedAhead: state.deletedEnd && (await this.deletedFrom(offsets))[0],
       lag: lagOf(state, offsets),
     }
+  }
+
+  /** Counts the entries that XDEL has deleted from each of one or two positions on. */
+  async deletedFrom(...positions: (readonly number[])[]): Promise<readonly number[]> {
+    const query = { consistent: true, countWaitMs: 0, terms: 1, deletedFrom: positions.map(([first = 0]) => first) }
+    return ((await this.#query('stream', query)) as StreamInfo).deletedCounts ?? []
   }
 
   async page(cursor: StreamCursor): Promise<StreamPage> {

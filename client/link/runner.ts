@@ -19,7 +19,7 @@ import { storeWrite } from '../publish/stream-writes.ts'
 import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
-import { checkDeletions, checkDestination, checkEnds, checkSource, gapOf } from './checks.ts'
+import { checkDeletedAhead, checkDeletions, checkDestination, checkEnds, checkSource, gapOf } from './checks.ts'
 import { copyOf } from './copy.ts'
 import { CycleFilter } from './cycle-filter.ts'
 import {
@@ -199,8 +199,8 @@ export class LinkRunner {
     if (isIdle && isCurrent && this.#context.clock.now() < this.#heartbeatDueMs) return
     const messages = messagesOf(page)
     if (!to.guardsCopies) await this.#others.checkBindings(value, messages, from, to)
-    const deletedBelow = value.skipsGaps ? from.deletedEnd : value.deletedBelow
-    await this.#copy(page, messages, { ...record, deletedBelow }, revision, from, to)
+    const accepted = value.skipsGaps && { deletedBelow: from.deletedEnd, deletedAhead: undefined }
+    await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
   }
 
   /** Commits the page, or as much of it as the destination accepts. */
@@ -223,13 +223,15 @@ export class LinkRunner {
       const [lag, seen] = [lagOf(from, offsets), endOfLog(from.terms)]
       const nextMs =
         (messages[batch.length] ?? batch.at(-1))?.row.wallMs ?? record.behindSinceMs ?? from.terms.at(-1)!.lastMs
+      const deletedAhead = await checkDeletedAhead(record, offsets, this.#source, from)
       try {
         const copies = passages
           .slice(0, batch.length)
           .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), isShared) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
-        return await this.#commit(copies, { ...record, offsets, seen, lag, behindSinceMs, copied, filtered }, revision)
+        const progress = { offsets, seen, lag, behindSinceMs, copied, filtered, deletedAhead }
+        return await this.#commit(copies, { ...record, ...progress }, revision)
       } catch (error) {
         if (!isRefusal(error) || batch.length === 0) throw error
         if (await this.#linked.learnFrom(error)) return

@@ -91,6 +91,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(withBodies === true && { withBodies }),
     ...(typeof countWaitMs === 'number' && countWaitMs >= 0 && { countWaitMs }),
     ...(isCount(fields.terms) && { terms: fields.terms }),
+    ...(Array.isArray(fields.deletedFrom) && { deletedFrom: fields.deletedFrom.slice(0, 2).filter(isCount) }),
     ...(fields.unread === true && { unread: true }),
     ...(fields.isRepeated === true && { isRepeated: true }),
     // The fields of a schedule's `rule` are checked by the query `nextRuns`, which answers with a Validation error.

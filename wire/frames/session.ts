@@ -258,6 +258,8 @@ export interface Query {
   readonly stalledMs?: number
   /** For `stream`: how many of the cluster's last terms the answer includes. */
   readonly terms?: number
+  /** With `terms`: the answer counts the entries that XDEL has deleted from each of these offsets on. At most two. */
+  readonly deletedFrom?: readonly number[]
   /**
    * For `locate`: searches the messages that the group `name` has not read from its stream yet. For `find`: searches
    * the unread messages of all groups of the stream `name`.

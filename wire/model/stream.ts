@@ -138,6 +138,8 @@ export interface StreamInfo {
   readonly completeFrom?: readonly number[]
   /** The offset after the newest entry that Redis's XDEL has deleted. Absent if there is none. */
   readonly deletedEnd?: number
+  /** Only if the query has `deletedFrom`: the entries that XDEL has deleted from each of these offsets on. */
+  readonly deletedCounts?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */

@@ -415,8 +415,11 @@ export class Queries implements QueryHandler {
     return Promise.all(rows.map((row) => keyCounts.counted(row, countWaitMs))).then(wrap)
   }
 
-  #withTerms(info: StreamInfo, { terms }: Query): StreamInfo {
-    return terms ? { ...info, terms: this.#replica.machine.lastTerms(terms) } : info
+  #withTerms(info: StreamInfo, { terms, deletedFrom }: Query): StreamInfo {
+    if (!terms) return info
+    const { machine } = this.#replica
+    const deleted = deletedFrom && { deletedCounts: machine.streams.deletedCounts(info.stream, deletedFrom) ?? [] }
+    return { ...info, terms: machine.lastTerms(terms), ...deleted }
   }
 
   #valueOf(session: ClientSession, query: Query): unknown {

@@ -41,6 +41,10 @@ interface StreamOffsets {
 
 export class StreamsView extends View {
   readonly info = this.#byName(streamInfoOf)
+  /** The entries that Redis's XDEL has deleted from each of these offsets on. */
+  readonly deletedCounts = this.#byName(({ partitions }, offsets: readonly number[]) =>
+    offsets.map((offset) => partitions[0]!.erased?.countFrom(offset) ?? 0),
+  )
   readonly counts = this.#byName(streamCountsOf)
   readonly metadata = this.#byName(metadataOf)
   readonly lastOffsetOf = this.#byName(lastOffsetOf)

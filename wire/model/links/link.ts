@@ -62,6 +62,8 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly unchecked?: readonly number[] | undefined
   /** Entries below this offset that the source has deleted one by one are no gap. */
   readonly deletedBelow?: number | undefined
+  /** How many entries from the position on were deleted already. Any further one is a gap, even below `deletedBelow`. */
+  readonly deletedAhead?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
   /** All messages below `offsets` were in the source's log at this point. */
@@ -86,12 +88,18 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
   const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, outage } = record
-  const { destination = '', unchecked = [], deletedBelow = 0 } = record
+  const { destination = '', unchecked = [], deletedBelow = 0, deletedAhead = 0 } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
     record.version === 1 &&
     [stream, into, source, destination].every((text) => typeof text === 'string') &&
-    [offsets, deletionsFrom, afterRefused, unchecked, [lag, copied, skipped, filtered, deletedBelow]].every(isCounts) &&
+    [
+      offsets,
+      deletionsFrom,
+      afterRefused,
+      unchecked,
+      [lag, copied, skipped, filtered, deletedBelow, deletedAhead],
+    ].every(isCounts) &&
     Array.isArray(seen) &&
     [seen[0], seen[1], behindSinceMs].every(Number.isFinite) &&
     (outage === undefined || (typeof outage?.message === 'string' && Number.isFinite(outage.sinceMs))) &&
