@@ -9,7 +9,7 @@ import {
   type LinkStats,
   linkStatsOf,
 } from '../../wire/model/links/link.ts'
-import { isMarker, markerOf } from '../../wire/model/links/marker.ts'
+import { isMarker, markerOf, turnOf } from '../../wire/model/links/marker.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { defined } from '../base/options.ts'
 import type { Store, StoreEntry } from '../stream/store.ts'
@@ -62,6 +62,10 @@ export class LinkRecords {
     return (await this.#entries()).flatMap(([name, { value }]) => (isLinkRecord(value) ? [[name, value] as const] : []))
   }
 
+  async revisionOf(key: string): Promise<number | null> {
+    return (await this.#store.get(key, this.#options))?.revision ?? null
+  }
+
   async hasMarker(record: LinkRecord): Promise<boolean> {
     return (await this.#store.get(markerFor(record), this.#options)) !== undefined
   }
@@ -75,7 +79,7 @@ export class LinkRecords {
   async pruneMarkers(): Promise<void> {
     const markers = await this.#entries(isMarker)
     if (markers.length === 0) return
-    const needed = new Set((await this.all()).flatMap(([, record]) => (record.isRemoved ? [] : markerFor(record))))
+    const needed = new Set((await this.all()).flatMap(([, record]) => (record.isRemoved ? [] : [markerFor(record), turnOf(record.into)])))
     for (const [key, { revision }] of markers) {
       if (needed.has(key)) continue
       await this.#store.delete(key, { ...this.#options, ifRevision: revision }).catch((error: MeshError) => {

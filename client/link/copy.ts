@@ -11,21 +11,13 @@ import type { Packed } from '../publish/pending-items.ts'
 import type { Passage } from './cycle-filter.ts'
 import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
-import { returnIdOf } from './returned-messages.ts'
 
-/** Longer than a batch takes from its read of the destination to its commit. */
-const RETURN_DEDUP_MS = 2 * 60 * 1000
-
-/**
- * Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. `isShared`: other links lead
- * into the destination, and may return the same message.
- */
+/** Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. */
 export function copyOf(
   passage: Passage,
   from: EndState,
   to: EndState,
-  linkSource: string,
-  isShared: boolean,
+  linkSource: string
 ): Packed | undefined {
   const { message, decoded, isFiltered, returnsTo } = passage
   if (decoded instanceof Error)
@@ -38,7 +30,6 @@ export function copyOf(
   const bytes = withProperties(body, marked)
   bytes[0] = bytes[0]! | row.message[0]!
   checkSize(bytes)
-  const dedupId = isShared && returnsTo ? returnIdOf(returnsTo, to) : undefined
   const attributes = {
     stream: to.stream,
     partition,
@@ -47,8 +38,6 @@ export function copyOf(
     streamId: to.guardsCopies ? streamIdOf(to.identity) : undefined,
     linkSource: to.guardsCopies ? linkSource : undefined,
     skipsBindings: to.guardsCopies && returnsTo ? 1 : undefined,
-    dedupId,
-    dedupMs: dedupId === undefined ? undefined : RETURN_DEDUP_MS,
   }
   return { destination: topicOf(row, from.stream, to.stream), bytes, attributes }
 }

@@ -5,7 +5,7 @@ import { type Decoded, decode, type Hop } from './hops.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 
 /** By how much the clock of the destination may be behind that of the source. */
-const CLOCK_SKEW_MS = 60_000
+export const CLOCK_SKEW_MS = 60_000
 /** So many offsets of each partition are read to find the time of the oldest message. Some may have no message. */
 const HEAD_OFFSETS = 16
 

@@ -31,7 +31,7 @@ export interface StoredMessage {
 
 export type LinkPosition = Pick<
   LinkRecord,
-  'source' | 'offsets' | 'seen' | 'deletionsFrom' | 'deletedBelow' | 'deletedAhead' | 'lag'
+  'source' | 'offsets' | 'seen' | 'startedMs' | 'deletionsFrom' | 'deletedBelow' | 'deletedAhead' | 'lag'
 >
 
 export class LinkEnd {
@@ -76,6 +76,7 @@ export class LinkEnd {
       source,
       offsets,
       seen: endOfLog(state.terms),
+      startedMs: state.terms.at(-1)!.lastMs,
       deletionsFrom: state.completeFrom,
       deletedBelow: state.deletedEnd,
       deletedAhead: state.deletedEnd && (await this.deletedFrom(offsets))[0],

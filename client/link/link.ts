@@ -68,7 +68,7 @@ export async function runLink(options: LinkOptions): Promise<void> {
 
 /**
  * Gives a link a new position in its source, whether or not a runner is running. Messages after that position are
- * copied even if the destination has them already. The link also accepts streams that were created again. Rejects with
+ * copied even if the link has copied them from the same source before. The link also accepts streams that were created again. Rejects with
  * `NotFound` if there is no such link.
  */
 export async function resetLink(options: ResetLinkOptions): Promise<void> {

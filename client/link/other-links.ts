@@ -84,7 +84,7 @@ export class OtherLinks {
 
   /** Whether another link leads into this stream, or did until it was removed. */
   async leadInto(into: string): Promise<boolean> {
-    return (await this.#list()).some(([, other]) => other.into === into)
+    return (await this.#recent()).some(([, other]) => other.into === into)
   }
 
   /** The other links from this cluster into this stream. */

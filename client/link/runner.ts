@@ -6,6 +6,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
+import { turnOf } from '../../wire/model/links/marker.ts'
 import { endOfLog, includesPoint } from '../../wire/model/links/term-history.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
@@ -19,9 +20,10 @@ import { storeWrite } from '../publish/stream-writes.ts'
 import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
+import { ArrivedMessages, originOf } from './arrived-messages.ts'
 import { checkDeletedAhead, checkDeletions, checkDestination, checkEnds, checkSource, gapOf } from './checks.ts'
 import { copyOf } from './copy.ts'
-import { CycleFilter } from './cycle-filter.ts'
+import { CycleFilter, type Passage } from './cycle-filter.ts'
 import {
   destinationOf,
   distance,
@@ -34,7 +36,6 @@ import {
 } from './link-end.ts'
 import { LinkedStreams } from './linked-streams.ts'
 import { OtherLinks, uncheckedFrom } from './other-links.ts'
-import { ReturnedMessages } from './returned-messages.ts'
 import { isRefusal, isTransient, Stop } from './stop.ts'
 
 /** The pause after an error. A standby takes over when the record has not changed for this long. */
@@ -68,7 +69,7 @@ export class LinkRunner {
   readonly #records: LinkRecords
   readonly #others: OtherLinks
   readonly #linked: LinkedStreams
-  readonly #returned: ReturnedMessages
+  readonly #arrived: ArrivedMessages
   readonly #context: SessionContext
   /** The state of the source before the next read. Undefined after an error. */
   #before: EndState | undefined
@@ -90,7 +91,7 @@ export class LinkRunner {
     this.#records = new LinkRecords(to.store(LINKS_STORE), signal)
     this.#others = new OtherLinks(settings.name, this.#records, this.#source, this.#destination)
     this.#linked = new LinkedStreams(this.#source, this.#destination, this.#others)
-    this.#returned = new ReturnedMessages(this.#destination)
+    this.#arrived = new ArrivedMessages(this.#destination)
     this.#context = this.#destination.session.context()
   }
 
@@ -195,6 +196,7 @@ export class LinkRunner {
     checkEnds(from, to)
     if (!value.skipsGaps) checkDeletions(value, from)
     const isIdle = distance(value.offsets, offsetsAfter(page)) === 0 && !value.problem && !value.skipsGaps
+    if (isIdle) this.#arrived.forget()
     const isCurrent = !value.outage && value.lag === lagOf(from, value.offsets)
     if (isIdle && isCurrent && this.#context.clock.now() < this.#heartbeatDueMs) return
     const messages = messagesOf(page)
@@ -212,10 +214,8 @@ export class LinkRunner {
     from: EndState,
     to: EndState,
   ): Promise<void> {
-    let passages = await new CycleFilter(from, this.#destination, to).passagesOf(messages, this.#settings.maxHops)
-    const hasReturns = passages.some(({ isFiltered, returnsTo }) => returnsTo && !isFiltered)
-    const isShared = hasReturns && (await this.#others.leadInto(record.into))
-    if (isShared) passages = await this.#returned.filter(passages, to)
+    const unique = await new CycleFilter(from, this.#destination, to).passagesOf(messages, this.#settings.maxHops)
+    const { passages, turn } = await this.#withoutArrived(unique, record, from, to)
     const linkSourceOf = await this.#linked.decide(messages, from, to)
     for (;;) {
       const batch = messages.slice(0, this.#batchMax)
@@ -227,11 +227,11 @@ export class LinkRunner {
       try {
         const copies = passages
           .slice(0, batch.length)
-          .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), isShared) ?? [])
+          .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message)) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
         const progress = { offsets, seen, lag, behindSinceMs, copied, filtered, deletedAhead }
-        return await this.#commit(copies, { ...record, ...progress }, revision)
+        return await this.#commit([...turn, ...copies], { ...record, ...progress }, revision)
       } catch (error) {
         if (!isRefusal(error) || batch.length === 0) throw error
         if (await this.#linked.learnFrom(error)) return
@@ -247,6 +247,31 @@ export class LinkRunner {
           changes,
         )
       }
+    }
+  }
+
+  /**
+   * Filters the messages that have reached the destination by another path. If other links lead into it, `turn` is a write
+   * that makes the batch conflict if one of them has brought such messages meanwhile.
+   */
+  async #withoutArrived(passages: readonly Passage[], { into, startedMs = 0 }: LinkRecord, from: EndState, to: EndState) {
+    const wanted = passages.filter(({ isFiltered }) => !isFiltered)
+    if (wanted.length === 0) return { passages, turn: [] }
+    // If only the newer message of a key were filtered, an older one that the destination has removed would replace it.
+    const keepsKeys = to.isCompacted || to.maxKeys !== undefined
+    const storedBy = (ms: number) => wanted.filter((each) => each.returnsTo || (!keepsKeys && originOf(each, from)[3] <= ms))
+    // The destination's term may have begun with a restore, after which other links bring the lost messages too.
+    const older = storedBy(Math.max(startedMs, to.terms.at(-1)!.firstMs))
+    if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()
+    const isShared = older.length > 0 && (await this.#others.leadInto(into))
+    const doubtful = isShared ? older : keepsKeys ? [] : wanted.filter((each) => originOf(each, from)[3] <= startedMs)
+    if (doubtful.length === 0) return { passages, turn: [] }
+    const key = turnOf(into)
+    const ifRevision = isShared ? await this.#records.revisionOf(key) : undefined
+    const arrived = await this.#arrived.among(doubtful, from, isShared)
+    return {
+      passages: passages.map((each) => (arrived.has(each) ? { ...each, isFiltered: true } : each)),
+      turn: ifRevision === undefined ? [] : [storeWrite(LINKS_STORE, 'set', key, true, { ifRevision })],
     }
   }
 

@@ -60,7 +60,7 @@ it('A copy that was made for a stream does not reach its successor', async () =>
   const page = await source.page({ identity: from.identity, offsets: [0], waitMs: 0 })
   const [passage] = await new CycleFilter(from, destination, to).passagesOf(messagesOf(page), 1)
   await createAgain(b)
-  const content = contentOf([copyOf(passage!, from, to, from.cluster, false)!], [], () => {})
+  const content = contentOf([copyOf(passage!, from, to, from.cluster)!], [], () => {})
   await expect(destination.session.publisher.transact(content, {}, undefined)).rejects.toThrow('created again')
   expect(await messagesIn(b)).toEqual([])
 })

@@ -8,6 +8,8 @@ import {
   copyAndEnd,
   createAgain,
   messagesIn,
+  PATIENTLY,
+  reset,
   run,
   startCell,
   untilBodies,
@@ -105,4 +107,52 @@ it('The dead letter of a copy is a new message, which goes to the origin of the 
   expect(await messagesIn(a, 'dead')).toHaveLength(1)
   run(a, b, { name: 'dead', stream: 'dead' })
   await untilLink(b, { copied: 0, filtered: 1 }, 'dead')
+})
+
+it('After a return from one copy, a reset gives the other copy only what it lacks', async () => {
+  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  await copyAndEnd(a, c, 1)
+  await append(a, 2)
+  const runner = run(a, b)
+  await untilBodies(b, [1, 2])
+  await runner.close()
+  await createAgain(a)
+  run(b, a)
+  await untilBodies(a, [1, 2])
+  await reset(a, c, 'first')
+  run(a, c)
+  await untilLink(c, { state: 'running', lag: 0 })
+  expect((await messagesIn(c)).map(({ body }) => body)).toEqual([1, 2])
+})
+
+it('A hub that is created again gets each message once, from its origin or from another site', async () => {
+  const [a, b, hub] = await Promise.all([startCell(), startCell(), startCell()])
+  const sites = Object.entries({ a, b })
+  const start = () => sites.flatMap(([name, site]) => [run(site, hub, { name }), run(hub, site)])
+  const runners = start()
+  for (const [name, site] of sites) await append(site, name)
+  for (const [, site] of sites) await untilLink(site, { copied: 1 })
+  for (const runner of runners) await runner.close()
+  await createAgain(hub)
+  for (const [name, site] of sites) await reset(site, hub, 'first', name)
+  for (const [, site] of sites) await reset(hub, site, 'first')
+  start()
+  for (const [name] of sites) await untilLink(hub, { state: 'running', lag: 0 }, name)
+  await append(hub, 'last')
+  for (const cell of [hub, a, b]) {
+    const bodies = async () => (await messagesIn(cell)).map(({ body }) => body).sort()
+    await expect.poll(bodies, PATIENTLY).toContain('last')
+    expect(await bodies()).toEqual(['a', 'b', 'last'])
+  }
+})
+
+it('A direct link that replaces a chain copies only what the chain has not brought', async () => {
+  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  await copyAndEnd(a, b, 1)
+  run(b, c)
+  await untilBodies(c, [1])
+  await append(a, 2)
+  run(a, c, { name: 'direct' })
+  await untilLink(c, { lag: 0 }, 'direct')
+  expect((await messagesIn(c)).map(({ body }) => body)).toEqual([1, 2])
 })

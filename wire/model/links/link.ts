@@ -46,7 +46,7 @@ export interface LinkStats {
   readonly copied: number
   /** The number of offsets that a skip or a reset has passed over. */
   readonly skipped: number
-  /** The number of messages that were not copied because the destination's cluster has had them, or by `maxHops`. */
+  /** The number of messages that were not copied because the destination or its cluster has had them, or by `maxHops`. */
   readonly filtered: number
   /** When the link's record was last written. */
   readonly updatedAt: Date
@@ -60,6 +60,8 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly destination?: string | undefined
   /** Before the next batch, the destination must be searched from these offsets on for messages that would be doubled. */
   readonly unchecked?: readonly number[] | undefined
+  /** The source's time when the link was created or reset. Older messages may have arrived by another path. */
+  readonly startedMs?: number | undefined
   /** Entries below this offset that the source has deleted one by one are no gap. */
   readonly deletedBelow?: number | undefined
   /** How many entries from the position on were deleted already. Any further one is a gap, even below `deletedBelow`. */
@@ -87,7 +89,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
-  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, outage } = record
+  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, startedMs = 0, outage } = record
   const { destination = '', unchecked = [], deletedBelow = 0, deletedAhead = 0 } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
@@ -101,7 +103,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
       [lag, copied, skipped, filtered, deletedBelow, deletedAhead],
     ].every(isCounts) &&
     Array.isArray(seen) &&
-    [seen[0], seen[1], behindSinceMs].every(Number.isFinite) &&
+    [seen[0], seen[1], behindSinceMs, startedMs].every(Number.isFinite) &&
     (outage === undefined || (typeof outage?.message === 'string' && Number.isFinite(outage.sinceMs))) &&
     (problem === undefined || (PROBLEM_KINDS.includes(problem?.kind) && typeof problem.message === 'string'))
   )

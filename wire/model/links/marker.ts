@@ -15,6 +15,11 @@ export function markerOf(cluster: string, stream: string): string {
   return `${PREFIX}${cluster} ${stream.length} ${hashOf(codes)}`
 }
 
+/** The links into one stream write this key with each batch that depends on what the others have brought. */
+export function turnOf(stream: string): string {
+  return markerOf('turn', stream)
+}
+
 export function isMarker(key: string): boolean {
   return key.startsWith(PREFIX)
 }
