@@ -14,6 +14,8 @@ const TAIL_OFFSETS = 4_096
 /** The list of links is reused for this long for each link in it, since listing reads each record. */
 const CACHE_MS_PER_LINK = 1_000
 
+const OVERLAP = 'get the same messages by their bindings'
+
 type Named = readonly [name: string, record: LinkRecord]
 
 export class OtherLinks {
@@ -34,12 +36,16 @@ export class OtherLinks {
   /** Throws Precondition if the destination of this new link has any of the messages that the link would copy. */
   async checkNew(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const related = (await this.#list()).filter(([, other]) => clusterOf(other) === from.cluster)
-    // Links of two streams into one were asked to copy both, whatever they have in common.
-    const merged = sourceIdsOf(related.filter(([, { into }]) => into === record.into))
-    merged.delete(streamIdOf(from.identity))
+    const overlaps = (some: readonly string[], others: readonly string[]) =>
+      some.some((each) => matchesAny(others, each))
+    for (const { stream } of await this.#merged(record)) {
+      const bindings = await this.#bindingsAtSource(stream)
+      if (overlaps(bindings, from.bindings) || overlaps(from.bindings, bindings))
+        throw new MeshError('Precondition', `${overlapText(record, stream)}; copy them into different streams`)
+    }
     const hasCopies = related.some(([, { copied }]) => copied > 0)
     const searchFrom = to.partitions.map(({ next }) => (hasCopies ? 0 : Math.max(0, next - TAIL_OFFSETS)))
-    const found = await this.#find(record, searchFrom, (id) => !merged.has(id), from, to)
+    const found = await this.#find(record, searchFrom, () => true, from, to)
     if (found !== undefined)
       throw new MeshError('Precondition', `${found}; start the link after them, or copy into an empty stream`)
   }
@@ -50,15 +56,30 @@ export class OtherLinks {
     const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
     const twin = others.find(([, it]) => !it.isRemoved && it.source === record.source && it.into === record.into)
     if (twin) throw stop(`the link '${twin[0]}' copies the same stream into '${record.into}'; remove one of the two`)
-    const suspects = sourceIdsOf(
-      others.filter(
-        ([, it]) => clusterOf(it) === from.cluster && (it.into !== record.into || it.source === record.source),
-      ),
-    )
+    const suspects = sourceIdsOf(others.filter(([, it]) => clusterOf(it) === from.cluster))
     if (suspects.size === 0) return
     const found = await this.#find(record, record.unchecked ?? [], (id) => suspects.has(id), from, to)
     if (found !== undefined)
       throw stop(`${found}; reset the link to a later position, or create the stream again and reset it to 'first'`)
+  }
+
+  /** Stops the link if the source of another link into its destination is bound to the topic of one of these messages. */
+  async checkMerged(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
+    if (messages.length === 0) return
+    const topics = [...new Set(messages.map(({ row }) => row.topic))]
+    for (const { stream } of await this.#merged(record)) {
+      const bindings = await this.#bindingsAtSource(stream)
+      if (!topics.some((topic) => matchesAny(bindings, topic))) continue
+      const message = `${overlapText(record, stream)}; remove one of the two links`
+      throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
+    }
+    // While the link was stopped for this reason, the other one may have brought the messages.
+    if (record.problem?.message.includes(OVERLAP)) await this.checkOpened(record, from, to)
+  }
+
+  /** The links that copy other streams of the same cluster into the same destination. */
+  async #merged(record: LinkRecord): Promise<LinkRecord[]> {
+    return (await this.into(record.into, clusterOf(record))).filter(({ stream }) => stream !== record.stream)
   }
 
   /**
@@ -137,6 +158,10 @@ export class OtherLinks {
 /** The value of `unchecked` for a link that has dealt with all that its destination has now. */
 export function uncheckedFrom({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
+}
+
+function overlapText({ stream, into }: LinkRecord, other: string): string {
+  return `'${stream}' and '${other}' ${OVERLAP}, so their links would store them twice in '${into}'`
 }
 
 function sourceIdsOf(links: readonly Named[]): Set<number> {

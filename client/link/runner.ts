@@ -200,6 +200,7 @@ export class LinkRunner {
     const isCurrent = !value.outage && value.lag === lagOf(from, value.offsets)
     if (isIdle && isCurrent && this.#context.clock.now() < this.#heartbeatDueMs) return
     const messages = messagesOf(page)
+    await this.#others.checkMerged(value, messages, from, to)
     if (!to.guardsCopies) await this.#others.checkBindings(value, messages, from, to)
     const accepted = value.skipsGaps && { deletedBelow: from.deletedEnd, deletedAhead: undefined }
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
@@ -254,12 +255,18 @@ export class LinkRunner {
    * Filters the messages that have reached the destination by another path. If other links lead into it, `turn` is a write
    * that makes the batch conflict if one of them has brought such messages meanwhile.
    */
-  async #withoutArrived(passages: readonly Passage[], { into, startedMs = 0 }: LinkRecord, from: EndState, to: EndState) {
+  async #withoutArrived(
+    passages: readonly Passage[],
+    { into, startedMs = 0 }: LinkRecord,
+    from: EndState,
+    to: EndState,
+  ) {
     const wanted = passages.filter(({ isFiltered }) => !isFiltered)
     if (wanted.length === 0) return { passages, turn: [] }
     // If only the newer message of a key were filtered, an older one that the destination has removed would replace it.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
-    const storedBy = (ms: number) => wanted.filter((each) => each.returnsTo || (!keepsKeys && originOf(each, from)[3] <= ms))
+    const storedBy = (ms: number) =>
+      wanted.filter((each) => each.returnsTo || (!keepsKeys && originOf(each, from)[3] <= ms))
     // The destination's term may have begun with a restore, after which other links bring the lost messages too.
     const older = storedBy(Math.max(startedMs, to.terms.at(-1)!.firstMs))
     if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()

@@ -140,3 +140,24 @@ it('A linked stream gets by its bindings the copies that its own source lacks', 
   for (const stream of ['s', 'audit'])
     expect((await messagesIn(b, stream)).map(({ body }) => body)).toEqual(['only in s', 'in both'])
 })
+
+it('Links of overlapping sources into one stream are refused, and stop if the overlap comes later', async () => {
+  const [a, b] = await startPair()
+  await b.client.stream('audit').unbind('t')
+  const merging = { ...AUDIT, into: 's' }
+  const runner = run(a, b)
+  await untilLink(b, { state: 'running' })
+  await runner.close()
+  const refused = run(a, b, merging).ended.catch(({ message }) => message)
+  const created = untilLink(b, { state: 'running' }, 'audit')
+  expect(await Promise.race([refused, created])).toContain("would store them twice in 's'")
+  await a.client.stream('audit').unbind('t')
+  run(a, b, merging)
+  await created
+  await a.client.stream('audit').bind('t')
+  await append(a, 1)
+  run(a, b)
+  for (const name of ['l', 'audit']) await untilLink(b, stopped('setup', 'remove one of the two'), name)
+  await b.client.admin.removeLink('audit')
+  await untilBodies(b, [1])
+})
