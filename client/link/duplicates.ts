@@ -1,4 +1,5 @@
 /** Searches a link's destination for messages that the link has still to copy, and that would so arrive twice. */
+import { withCreationTime } from '../../wire/message/kafka-properties.ts'
 import { hashOf } from '../../wire/model/links/hash.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import { type Decoded, decode, type Hop } from './hops.ts'
@@ -6,6 +7,8 @@ import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } fr
 
 /** By how much the clock of the destination may be behind that of the source. */
 export const CLOCK_SKEW_MS = 60_000
+/** A stream that is bound to a Kafka topic stores the records of a transaction at its commit, at most this much later. */
+const TRANSACTION_MS_MAX = 15 * 60_000
 /** So many offsets of each partition are read to find the time of the oldest message. Some may have no message. */
 const HEAD_OFFSETS = 16
 
@@ -31,7 +34,10 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
   const ends = to.partitions.map((each) => endsOf(each).stable)
   if (lagOf(from, offsets) === 0 || lagOf(to, searchFrom) === 0) return undefined
   const oldestMs = await oldestMsOf(source, from, offsets)
-  const start = latest(searchFrom, await destination.offsetsAt(Math.max(0, oldestMs - CLOCK_SKEW_MS)))
+  const start = latest(
+    searchFrom,
+    await destination.offsetsAt(Math.max(0, oldestMs - TRANSACTION_MS_MAX - CLOCK_SKEW_MS)),
+  )
   for await (const page of destination.pages(to, start, ends)) {
     const copies = new Map<string, Copy[]>()
     const times: number[] = []
@@ -39,13 +45,18 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
       const decoded = decode(message)
       if (decoded instanceof Error) continue
       const hop = decoded.hops.at(-1)
-      if (hop?.[0] !== from.cluster || hop[3] < oldestMs || !isSuspect(streamIdOf(hop[1]))) continue
+      if (hop?.[0] !== from.cluster || !isSuspect(streamIdOf(hop[1]))) continue
+      const slackMs = recordOf(decoded) && streamIdOf(hop[1]) !== streamIdOf(from.identity) ? TRANSACTION_MS_MAX : 0
+      if (hop[3] + slackMs < oldestMs) continue
       const fingerprint = fingerprintOf(message, decoded, hop[3])
       if (!copies.get(fingerprint)?.push({ message, hop })) copies.set(fingerprint, [{ message, hop }])
-      times.push(hop[3])
+      times.push(hop[3] - slackMs, hop[3] + slackMs)
     }
     if (times.length === 0) continue
-    const [first, end] = [await source.offsetsAt(Math.min(...times)), await source.offsetsAt(Math.max(...times) + 1)]
+    const [first, end] = [
+      await source.offsetsAt(Math.max(0, Math.min(...times))),
+      await source.offsetsAt(Math.max(...times) + 1),
+    ]
     for await (const originals of source.pages(from, latest(offsets, first), end)) {
       for (const original of originals) {
         const decoded = decode(original)
@@ -89,15 +100,21 @@ async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly num
   return Number.isFinite(oldestMs) ? oldestMs : 0
 }
 
-/** One publish is stored in all of its streams at the same time. */
-function fingerprintOf({ row }: StoredMessage, { body }: Decoded, storedMs: number): string {
-  return `${storedMs} ${body.length} ${hashOf(body)} ${row.key}`
+/** One publish is stored in all of its streams at the same time. A Kafka record need not be, but has its own timestamp. */
+function fingerprintOf({ row }: StoredMessage, decoded: Decoded, storedMs: number): string {
+  const [{ body }, record] = [decoded, recordOf(decoded)]
+  return `${record ? hashOf(withCreationTime(record, storedMs)) : storedMs} ${body.length} ${hashOf(body)} ${row.key}`
+}
+
+/** The timestamp and the headers of a Kafka record. */
+function recordOf({ properties }: Decoded): Uint8Array | undefined {
+  return properties?.kafka instanceof Uint8Array ? properties.kafka : undefined
 }
 
 function isCopyOf({ message, hop }: Copy, { partition, offset, row }: StoredMessage, from: EndState): boolean {
   const [, identity, , , place] = hop
   if (streamIdOf(identity) === streamIdOf(from.identity))
-    return place === undefined || (place[1] === partition && place[2] === offset)
+    return place === undefined ? hop[3] === row.wallMs : place[1] === partition && place[2] === offset
   // A link replaces the topic that has the name of its source.
   return row.topic === message.row.topic || row.topic === place?.[0]
 }

@@ -1,6 +1,7 @@
 /** Streams that could get a message both from their own link and from another one. */
 import { expect, it } from 'vitest'
 import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
+import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/cluster.ts'
 import type { MeshNodeOptions } from '../integration/mesh.ts'
 import {
   append,
@@ -160,4 +161,17 @@ it('Links of overlapping sources into one stream are refused, and stop if the ov
   for (const name of ['l', 'audit']) await untilLink(b, stopped('setup', 'remove one of the two'), name)
   await b.client.admin.removeLink('audit')
   await untilBodies(b, [1])
+})
+
+it('A new link is refused if bindings have brought the records of a Kafka transaction', async () => {
+  const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
+  await (await wireClientOf(a.mesh)).createTopic('k', 1)
+  await b.client.stream('k').declare({ retention: 'forever' })
+  for (const { client } of [a, b]) await client.stream('s').bind('k')
+  const transaction = await (await connected(kafkaJsOf(a.mesh).producer({ transactionalId: 'x' }))).transaction()
+  await transaction.send({ topic: 'k', messages: [{ value: 'x' }] })
+  await transaction.commit()
+  run(a, b, { name: 'k', stream: 'k' })
+  for (const cell of [a, b]) await expect.poll(() => messagesIn(cell), PATIENTLY).toHaveLength(1)
+  await expect(run(a, b).ended).rejects.toThrow('already has messages')
 })
