@@ -79,7 +79,9 @@ export class LinkRecords {
   async pruneMarkers(): Promise<void> {
     const markers = await this.#entries(isMarker)
     if (markers.length === 0) return
-    const needed = new Set((await this.all()).flatMap(([, record]) => (record.isRemoved ? [] : [markerFor(record), turnOf(record.into)])))
+    const needed = new Set(
+      (await this.all()).flatMap(([, record]) => (record.isRemoved ? [] : [markerFor(record), turnOf(record.into)])),
+    )
     for (const [key, { revision }] of markers) {
       if (needed.has(key)) continue
       await this.#store.delete(key, { ...this.#options, ifRevision: revision }).catch((error: MeshError) => {

@@ -13,12 +13,7 @@ import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
 /** Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. */
-export function copyOf(
-  passage: Passage,
-  from: EndState,
-  to: EndState,
-  linkSource: string
-): Packed | undefined {
+export function copyOf(passage: Passage, from: EndState, to: EndState, linkSource: string): Packed | undefined {
   const { message, decoded, isFiltered, returnsTo } = passage
   if (decoded instanceof Error)
     throw new MeshError('Validation', `the message cannot be decoded: ${decoded.message}`, { cause: decoded })

@@ -1,4 +1,5 @@
 /** Searches a link's destination for messages that the link has still to copy, and that would so arrive twice. */
+import { limits } from '../../wire/limits.ts'
 import { withCreationTime } from '../../wire/message/kafka-properties.ts'
 import { hashOf } from '../../wire/model/links/hash.ts'
 import { endsOf } from '../../wire/model/stream.ts'
@@ -8,7 +9,7 @@ import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } fr
 /** By how much the clock of the destination may be behind that of the source. */
 export const CLOCK_SKEW_MS = 60_000
 /** A stream that is bound to a Kafka topic stores the records of a transaction at its commit, at most this much later. */
-const TRANSACTION_MS_MAX = 15 * 60_000
+const TRANSACTION_MS_MAX = limits.transactionMsMax
 /** So many offsets of each partition are read to find the time of the oldest message. Some may have no message. */
 const HEAD_OFFSETS = 16
 
