@@ -13,7 +13,13 @@ import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
 /** Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. */
-export function copyOf(passage: Passage, from: EndState, to: EndState, linkSource: string): Packed | undefined {
+export function copyOf(
+  passage: Passage,
+  from: EndState,
+  to: EndState,
+  linkSource: string,
+  refillsBelow: readonly number[] = [],
+): Packed | undefined {
   const { message, decoded, isFiltered, returnsTo } = passage
   if (decoded instanceof Error)
     throw new MeshError('Validation', `the message cannot be decoded: ${decoded.message}`, { cause: decoded })
@@ -25,6 +31,7 @@ export function copyOf(passage: Passage, from: EndState, to: EndState, linkSourc
   const bytes = withProperties(body, marked)
   bytes[0] = bytes[0]! | row.message[0]!
   checkSize(bytes)
+  const refills = to.guardsCopies && message.offset < (refillsBelow[partition] ?? 0) ? 1 : undefined
   const attributes = {
     stream: to.stream,
     partition,
@@ -32,7 +39,7 @@ export function copyOf(passage: Passage, from: EndState, to: EndState, linkSourc
     priority: row.priority,
     streamId: to.guardsCopies ? streamIdOf(to.identity) : undefined,
     linkSource: to.guardsCopies ? linkSource : undefined,
-    skipsBindings: to.guardsCopies && returnsTo ? 1 : undefined,
+    skipsBindings: refills ?? (to.guardsCopies && returnsTo ? 1 : undefined),
   }
   return { destination: topicOf(row, from.stream, to.stream), bytes, attributes }
 }

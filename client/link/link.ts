@@ -88,7 +88,11 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
     })
     // If the stream cannot be seen now, a runner records the one that it finds.
     const end = state && { destination: destinationOf(state), unchecked: uncheckedFrom(state) }
-    return { version, stream, into, copied, filtered, skipped, ...position, ...end }
+    const isRefill = record.source === position.source && (record.destination ?? end?.destination) !== end?.destination
+    const refillsBelow = isRefill
+      ? record.offsets.map((offset, i) => Math.max(offset, record.refillsBelow?.[i] ?? 0))
+      : undefined
+    return { version, stream, into, copied, filtered, skipped, refillsBelow, ...position, ...end }
   })
 }
 

@@ -228,7 +228,7 @@ export class LinkRunner {
       try {
         const copies = passages
           .slice(0, batch.length)
-          .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message)) ?? [])
+          .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), record.refillsBelow) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
         const progress = { offsets, seen, lag, behindSinceMs, copied, filtered, deletedAhead }

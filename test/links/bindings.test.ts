@@ -175,3 +175,14 @@ it('A new link is refused if bindings have brought the records of a Kafka transa
   for (const cell of [a, b]) await expect.poll(() => messagesIn(cell), PATIENTLY).toHaveLength(1)
   await expect(run(a, b).ended).rejects.toThrow('already has messages')
 })
+
+it('The refill of a destination that was created again does not reach the bound streams a second time', async () => {
+  const [a, b] = await startPair()
+  await copyAndEnd(a, b, 1)
+  await createAgain(b)
+  await append(a, 2)
+  await reset(a, b, 'first')
+  run(a, b)
+  await untilBodies(b, [1, 2])
+  expect((await messagesIn(b, 'audit')).map(({ body }) => body)).toEqual([1, 2])
+})

@@ -62,6 +62,8 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly unchecked?: readonly number[] | undefined
   /** The source's time when the link was created or reset. Older messages may have arrived by another path. */
   readonly startedMs?: number | undefined
+  /** The messages below these offsets refill a destination that was created again, and follow no bindings. */
+  readonly refillsBelow?: readonly number[] | undefined
   /** Entries below this offset that the source has deleted one by one are no gap. */
   readonly deletedBelow?: number | undefined
   /** How many entries from the position on were deleted already. Any further one is a gap, even below `deletedBelow`. */
@@ -90,7 +92,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
   const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, startedMs = 0, outage } = record
-  const { destination = '', unchecked = [], deletedBelow = 0, deletedAhead = 0 } = record
+  const { destination = '', unchecked = [], refillsBelow = [], deletedBelow = 0, deletedAhead = 0 } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
     record.version === 1 &&
@@ -100,6 +102,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
       deletionsFrom,
       afterRefused,
       unchecked,
+      refillsBelow,
       [lag, copied, skipped, filtered, deletedBelow, deletedAhead],
     ].every(isCounts) &&
     Array.isArray(seen) &&
