@@ -62,7 +62,7 @@ export async function checkDeletedAhead(record: LinkRecord, next: readonly numbe
   return after
 }
 
-export function gapOf(what: string, from: EndState, offsets: readonly number[]): Stop {
+export function gapOf(what: string, from: EndState, offsets: readonly number[], gap?: readonly number[]): Stop {
   const message = `the source has removed ${what} before the link copied them; skip them to continue`
-  return new Stop('gap', message, { lag: lagOf(from, offsets) })
+  return new Stop('gap', message, { lag: lagOf(from, offsets), gap })
 }

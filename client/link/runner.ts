@@ -8,7 +8,7 @@ import { limits } from '../../wire/limits.ts'
 import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { turnOf } from '../../wire/model/links/marker.ts'
 import { endOfLog, includesPoint } from '../../wire/model/links/term-history.ts'
-import type { StreamPage } from '../../wire/model/stream.ts'
+import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -285,14 +285,15 @@ export class LinkRunner {
   /** Reads the next page. Also returns the record without its problem, and after the gaps that it may skip. */
   async #read(value: LinkRecord, state: EndState): Promise<{ readonly page: StreamPage; readonly record: LinkRecord }> {
     const { identity, partitions, isCompacted, completeFrom, guardsCopies } = state
-    const gap = (what: string) => gapOf(what, state, value.offsets)
+    const gap = (what: string, range?: OffsetRange) => gapOf(what, state, value.offsets, range)
     let { offsets, deletionsFrom } = value
     if (value.skipsGaps) {
       offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
       deletionsFrom = completeFrom
     }
     const pollMs = Math.min(POLL_MS, Math.floor(Client.settingsOf(this.#settings.from).requestTimeoutMs / 2))
-    const waitMs = value.skipsGaps || value.problem ? 0 : pollMs
+    // A read that does not wait gets nothing from the bucket.
+    const waitMs = (value.skipsGaps || value.problem) && !state.offloadedBytes ? 0 : pollMs
     for (;;) {
       const cursor = { identity, offsets, waitMs, ...(deletionsFrom && { deletionsFrom }) }
       const page = await this.#source.page(cursor).catch((error: MeshError) => {
@@ -302,13 +303,21 @@ export class LinkRunner {
       const hidesGap = (first: number, number: number) =>
         first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
       if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
-      if (page.gap === undefined) {
-        const skipped = value.skipped + distance(value.offsets, offsets)
-        const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
-        return { page, record: { ...value, ...cleared, offsets, deletionsFrom, skipped } }
-      }
+      const skipped = value.skipped + distance(value.offsets, offsets)
+      const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
+      const record = { ...value, ...cleared, gap: undefined, offsets, deletionsFrom, skipped }
+      if (page.gap === undefined) return { page, record }
       const [partition, offset, count] = page.gap
-      if (!value.skipsGaps) throw gap(`the offsets ${offset} to ${offset + count - 1} of partition ${partition}`)
+      const what = `the offsets ${offset} to ${offset + count - 1} of partition ${partition}`
+      if (!value.skipsGaps) throw gap(what, page.gap)
+      // A skip follows the retention, but gives up only those lost messages that its problem has named.
+      const [namedPartition, first = 0, named = 0] = value.gap ?? []
+      if (partition === namedPartition && offset < first + named) {
+        offsets = page.offsets.with(partition, Math.min(offset + count, first + named))
+        continue
+      }
+      if (offset >= (await this.#source.state()).partitions[partition]!.first)
+        return { page: { offsets, ranges: [] }, record }
       offsets = offsetsAfter({ offsets: page.offsets, ranges: [page.gap] })
     }
   }

@@ -1,7 +1,10 @@
 /** What the source removes before a link has copied it. */
 import { expect, it } from 'vitest'
+import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/cluster.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
+import { fill, testFolder, untilEvicted } from '../bucket/real-nodes.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { messagesIn, run, startCell, stopped, untilLink } from './scene.ts'
 
 async function startCompacted(machineVersionMax?: number) {
@@ -85,4 +88,30 @@ it('XDEL below an older deletion is a gap too, unless the link has copied the en
   await untilLink(b, stopped('gap', 'single entries'))
   await b.client.admin.skipLink('l')
   await untilLink(b, { state: 'running', copied: 3, lag: 0 })
+})
+
+it('A skip gives up only the accepted loss that its problem names', async () => {
+  const store = closeAfterTest(await MemoryObjectStore.start())
+  const [a, b] = await Promise.all([
+    startCell({ segmentBytes: 2 ** 20 }, { bucket: store.nodeOption(testFolder()) }),
+    startCell(),
+  ])
+  await a.client.admin.setBucket('s3://meshmq')
+  await fill(a.client, 300, 17_000)
+  await a.client.stream('s').declare({ retention: 'forever', offload: true })
+  await untilEvicted(a.mesh, a.client)
+  const firstOf = (key: string) => Number(key.split('/').at(-1)!.split('-')[2])
+  const keys = [...store.objects.keys()].filter((key) => key.includes('.seg.')).sort((x, y) => firstOf(x) - firstOf(y))
+  for (const key of keys.slice(1, 3)) {
+    store.objects.delete(key)
+    await a.client.admin.acceptObjectLoss(key)
+  }
+  const offsets = keys.map(firstOf)
+  run(a, b)
+  for (const i of [1, 2]) {
+    const problem = stopped('gap', `offsets ${offsets[i]} to ${offsets[i + 1]! - 1} `)
+    await untilLink(b, { ...problem, skipped: offsets[i]! - offsets[1]! })
+    await b.client.admin.skipLink('l')
+  }
+  await untilLink(b, { state: 'running', lag: 0, copied: 300 - offsets[3]! + offsets[1]! })
 })

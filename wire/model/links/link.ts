@@ -81,6 +81,8 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly outage?: { readonly message: string; readonly sinceMs: number } | undefined
   /** With the problem `refused`: the offsets after the refused message. */
   readonly afterRefused?: readonly number[] | undefined
+  /** With the problem `gap`, and after its skip: the partition, the first offset and the count that it names. */
+  readonly gap?: readonly number[] | undefined
   /** The next batch begins at the oldest messages that are left. */
   readonly skipsGaps?: boolean | undefined
   /** A removed link keeps its position, so that a runner that is started again copies nothing twice. */
@@ -91,7 +93,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
-  const { deletionsFrom = [], afterRefused = [], behindSinceMs = 0, startedMs = 0, outage } = record
+  const { deletionsFrom = [], afterRefused = [], gap = [], behindSinceMs = 0, startedMs = 0, outage } = record
   const { destination = '', unchecked = [], refillsBelow = [], deletedBelow = 0, deletedAhead = 0 } = record
   const isCounts = (list: unknown) => Array.isArray(list) && list.every((n) => Number.isSafeInteger(n) && n >= 0)
   return (
@@ -101,6 +103,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
       offsets,
       deletionsFrom,
       afterRefused,
+      gap,
       unchecked,
       refillsBelow,
       [lag, copied, skipped, filtered, deletedBelow, deletedAhead],
