@@ -131,6 +131,7 @@ export class LinkEnd {
       )
     if (info.maxBytes !== undefined)
       throw new MeshError('Precondition', `the ${this.#role} '${this.#name}' is a store, and links copy only streams`)
+    this.session.machineVersion.learn(info.machineVersion ?? LINKS_VERSION)
     const guardsCopies = this.session.machineVersion.isUsable(COPY_GUARDS_VERSION)
     return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
   }

@@ -80,6 +80,8 @@ export class LinkRunner {
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
   #markerCheckDueMs = 0
+  /** Whether the last check has found the marker. There is none while the destination is below machine version 7. */
+  #isMarked = false
   #outageReportDueMs = 0
   #warning: string | undefined
 
@@ -160,6 +162,7 @@ export class LinkRunner {
     const to = await this.#destination.state()
     if (isPrepared && (!to.guardsCopies || (await this.#records.hasMarker(value)))) {
       this.#markerCheckDueMs = nowMs + LINK_HEARTBEAT_MS
+      this.#isMarked = to.guardsCopies
       return false
     }
     const from = await this.#source.state()
@@ -191,6 +194,10 @@ export class LinkRunner {
     this.#destinationBefore = to
     // After an election, the page or the record may be from before a rollback.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
+    if (to.guardsCopies && !this.#isMarked) {
+      this.#markerCheckDueMs = 0
+      return
+    }
     checkSource(value, from)
     checkDestination(value, from, to)
     checkEnds(from, to)

@@ -186,3 +186,19 @@ it('The refill of a destination that was created again does not reach the bound 
   await untilBodies(b, [1, 2])
   expect((await messagesIn(b, 'audit')).map(({ body }) => body)).toEqual([1, 2])
 })
+
+it('A runner sets its marker before its first batch after the upgrade of its destination', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell({}, { machineVersionMax: 6 })])
+  await b.mesh.stopNode('n1')
+  await (await b.mesh.startNode('n1', { machineVersionMax: 7 })).ready()
+  run(a, b)
+  await append(a, 1)
+  await untilLink(b, { copied: 1 })
+  await untilMarkers(b, 0)
+  const url = `${b.mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
+  await expect.poll(async () => (await fetch(url, request)).ok, PATIENTLY).toBe(true)
+  await append(a, 2)
+  await untilLink(b, { copied: 2 })
+  expect(await b.client.store(LINKS_STORE).keys('meshmq.linked')).toHaveLength(1)
+})

@@ -148,6 +148,8 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
   /** Only if the query has `terms`: the last terms of the cluster, oldest first. */
   readonly terms?: readonly TermSpan[]
+  /** Only if the query has `terms`: the machine version in force. Nodes of release 0.4.0 do not report it. */
+  readonly machineVersion?: number
 }
 
 /** The offsets at which a stream group begins to read, when it is created or moved. */

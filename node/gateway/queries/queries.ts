@@ -419,7 +419,7 @@ export class Queries implements QueryHandler {
     if (!terms) return info
     const { machine } = this.#replica
     const deleted = deletedFrom && { deletedCounts: machine.streams.deletedCounts(info.stream, deletedFrom) ?? [] }
-    return { ...info, terms: machine.lastTerms(terms), ...deleted }
+    return { ...info, terms: machine.lastTerms(terms), machineVersion: machine.version, ...deleted }
   }
 
   #valueOf(session: ClientSession, query: Query): unknown {
