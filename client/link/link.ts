@@ -48,8 +48,9 @@ export interface ResetLinkOptions extends Pick<LinkOptions, 'name' | 'from' | 't
  * runners of one link are safe. A runner waits through outages, and while its link is stopped (see `admin.links`).
  *
  * Resolves when the signal is aborted or the link is removed. Rejects with `Closed` when a client is closed, with
- * `NotFound` or `Forbidden` if it cannot create the link, and with `Precondition` if the link has other streams, or
- * if the destination of a new link already has messages that the link would copy.
+ * `NotFound` or `Forbidden` if it cannot create the link, and with `Precondition` if the link has other streams, if
+ * the destination of a new link already has messages that the link would copy, or if a restore has removed a link that
+ * began at `'new'`.
  */
 export async function runLink(options: LinkOptions): Promise<void> {
   checkOptions('runLink', options, ['stream', 'into', 'maxHops'])

@@ -7,7 +7,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { turnOf } from '../../wire/model/links/marker.ts'
-import { endOfLog, includesPoint } from '../../wire/model/links/term-history.ts'
+import { endOfLog, includesPoint, isForgotten, type LogPoint } from '../../wire/model/links/term-history.ts'
 import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
@@ -77,6 +77,8 @@ export class LinkRunner {
   #destinationBefore: EndState | undefined
   /** Halved when the destination refuses a batch, until the refused message is alone. Doubled after a success. */
   #batchMax = BATCH_MESSAGES_MAX
+  /** A point in the destination's log at which the link existed. */
+  #openAt: LogPoint | undefined
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
   #markerCheckDueMs = 0
@@ -104,8 +106,13 @@ export class LinkRunner {
       try {
         if (!isOpen) await this.#open()
         isOpen = true
+        this.#openAt ??= await this.#destination.state().then(({ terms }) => endOfLog(terms), ignoreRefusal)
         const entry = await this.#records.get(name)
-        if (entry === undefined || entry.value.isRemoved) return await this.#records.pruneMarkers().catch(ignoreRefusal)
+        if (entry === undefined || entry.value.isRemoved) {
+          if (!(await this.#wasRecordLost(entry))) return await this.#records.pruneMarkers().catch(ignoreRefusal)
+          isOpen = false
+          continue
+        }
         if (entry.value.stream !== stream || entry.value.into !== into)
           throw new MeshError(
             'Precondition',
@@ -124,6 +131,27 @@ export class LinkRunner {
         await sleep(this.#context.clock, PAUSE_MS, signal)
       }
     }
+  }
+
+  /** Whether a restore or a rollback has taken the destination back to before the link, which nobody has removed. */
+  async #wasRecordLost(entry: Entry | undefined): Promise<boolean> {
+    const openAt = this.#openAt
+    if (openAt === undefined) return false
+    // The stream of a removed link may be deleted already.
+    const to = await this.#destination
+      .state()
+      .catch((error: unknown) => (entry ? ignoreRefusal(error) : Promise.reject(error)))
+    if (to === undefined) return false
+    const { terms } = to
+    if (includesPoint(terms, openAt) || isForgotten(terms, openAt[0])) return false
+    const { name, start } = this.#settings
+    if (entry === undefined && start.kind === 'new') {
+      const cause = `the destination was restored or rolled back to before the link '${name}'`
+      throw new MeshError('Precondition', `${cause}; run it again, from the time of its first start`)
+    }
+    this.#openAt = undefined
+    this.#markerCheckDueMs = 0
+    return true
   }
 
   /** Creates the link, or resumes a removed one. */
@@ -397,7 +425,7 @@ export class LinkRunner {
   }
 }
 
-function ignoreRefusal(error: unknown): void {
+function ignoreRefusal(error: unknown): undefined {
   if (!isRefusal(error)) throw error
 }
 

@@ -1,11 +1,15 @@
 /** A link whose destination is created again. */
+import { appendFileSync, rmSync } from 'node:fs'
+import path from 'node:path'
 import { expect, it } from 'vitest'
 import { copyOf } from '../../client/link/copy.ts'
 import { CycleFilter } from '../../client/link/cycle-filter.ts'
 import { LinkEnd, messagesOf } from '../../client/link/link-end.ts'
 import { contentOf } from '../../client/publish/pending-transaction.ts'
+import { restoreNode } from '../../node/index.ts'
 import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { get } from '../support/admin.ts'
+import { realDiskFolder } from '../support/place.ts'
 import {
   append,
   backUp,
@@ -89,4 +93,22 @@ it('A link of release 0.4.0 records its destination, unless that lacks the earli
   await createAgain(b)
   run(a, b)
   await untilLink(b, CREATED_AGAIN)
+})
+
+it('A runner creates its link again in a destination that is restored to before it, unless it began at new', async () => {
+  const [a, b] = await Promise.all([startCell(), startCell()])
+  await b.client.stream('recent').declare({ retention: 'forever' })
+  const file = path.join(realDiskFolder(), 'backup')
+  for await (const part of b.client.admin.backup()) appendFileSync(file, part)
+  run(a, b)
+  const recent = run(a, b, { name: 'recent', into: 'recent', start: 'new' })
+  await untilLink(b, { state: 'running' }, 'recent')
+  await append(a, 1)
+  for (const stream of ['s', 'recent']) await untilBodies(b, [1], stream)
+  await b.mesh.stopNode('n1')
+  rmSync(b.mesh.dataDir('n1'), { recursive: true })
+  await restoreNode({ file, id: 'n1', cluster: { n1: b.mesh.url('n1') }, dataDir: b.mesh.dataDir('n1') })
+  await (await b.mesh.startNode('n1')).ready()
+  await expect(recent.ended).rejects.toThrow("to before the link 'recent'")
+  await untilBodies(b, [1])
 })
