@@ -8,7 +8,7 @@ import { limits } from '../../wire/limits.ts'
 import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { turnOf } from '../../wire/model/links/marker.ts'
 import { endOfLog, includesPoint, isForgotten, type LogPoint } from '../../wire/model/links/term-history.ts'
-import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
+import type { StreamPage } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -21,7 +21,7 @@ import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
 import { ArrivedMessages, originOf } from './arrived-messages.ts'
-import { checkDeletedAhead, checkDeletions, checkDestination, checkEnds, checkSource, gapOf } from './checks.ts'
+import { checkDeletedAhead, checkDeletions, checkDestination, checkEnds, checkSource } from './checks.ts'
 import { copyOf } from './copy.ts'
 import { CycleFilter, type Passage } from './cycle-filter.ts'
 import {
@@ -35,6 +35,7 @@ import {
   type StoredMessage,
 } from './link-end.ts'
 import { LinkedStreams } from './linked-streams.ts'
+import { nextPage } from './next-page.ts'
 import { OtherLinks, uncheckedFrom } from './other-links.ts'
 import { isRefusal, isTransient, Stop } from './stop.ts'
 
@@ -214,7 +215,8 @@ export class LinkRunner {
       this.#before = await this.#source.state()
     const before = this.#before
     checkSource(value, before)
-    const { page, record } = await this.#read(value, before)
+    const pollMs = Math.min(POLL_MS, Math.floor(Client.settingsOf(this.#settings.from).requestTimeoutMs / 2))
+    const { page, record } = await nextPage(this.#source, value, before, pollMs)
     const to = await this.#destination.state()
     const from = await this.#source.state()
     this.#before = from
@@ -314,46 +316,6 @@ export class LinkRunner {
     return {
       passages: passages.map((each) => (arrived.has(each) ? { ...each, isFiltered: true } : each)),
       turn: ifRevision === undefined ? [] : [storeWrite(LINKS_STORE, 'set', key, true, { ifRevision })],
-    }
-  }
-
-  /** Reads the next page. Also returns the record without its problem, and after the gaps that it may skip. */
-  async #read(value: LinkRecord, state: EndState): Promise<{ readonly page: StreamPage; readonly record: LinkRecord }> {
-    const { identity, partitions, isCompacted, completeFrom, guardsCopies } = state
-    const gap = (what: string, range?: OffsetRange) => gapOf(what, state, value.offsets, range)
-    let { offsets, deletionsFrom } = value
-    if (value.skipsGaps) {
-      offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
-      deletionsFrom = completeFrom
-    }
-    const pollMs = Math.min(POLL_MS, Math.floor(Client.settingsOf(this.#settings.from).requestTimeoutMs / 2))
-    // A read that does not wait gets nothing from the bucket.
-    const waitMs = (value.skipsGaps || value.problem) && !state.offloadedBytes ? 0 : pollMs
-    for (;;) {
-      const cursor = { identity, offsets, waitMs, ...(deletionsFrom && { deletionsFrom }) }
-      const page = await this.#source.page(cursor).catch((error: MeshError) => {
-        throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
-      })
-      // A node of release 0.4.0 reports no trim of a compacted stream to a reader at offset 0, or below `deletionsFrom`.
-      const hidesGap = (first: number, number: number) =>
-        first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
-      if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
-      const skipped = value.skipped + distance(value.offsets, offsets)
-      const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
-      const record = { ...value, ...cleared, gap: undefined, offsets, deletionsFrom, skipped }
-      if (page.gap === undefined) return { page, record }
-      const [partition, offset, count] = page.gap
-      const what = `the offsets ${offset} to ${offset + count - 1} of partition ${partition}`
-      if (!value.skipsGaps) throw gap(what, page.gap)
-      // A skip follows the retention, but gives up only those lost messages that its problem has named.
-      const [namedPartition, first = 0, named = 0] = value.gap ?? []
-      if (partition === namedPartition && offset < first + named) {
-        offsets = page.offsets.with(partition, Math.min(offset + count, first + named))
-        continue
-      }
-      if (offset >= (await this.#source.state()).partitions[partition]!.first)
-        return { page: { offsets, ranges: [] }, record }
-      offsets = offsetsAfter({ offsets: page.offsets, ranges: [page.gap] })
     }
   }
 

@@ -90,28 +90,29 @@ it('XDEL below an older deletion is a gap too, unless the link has copied the en
   await untilLink(b, { state: 'running', copied: 3, lag: 0 })
 })
 
-it('A skip gives up only the accepted loss that its problem names', async () => {
+it('A problem names adjacent accepted losses together, and a skip gives up only those', async () => {
   const store = closeAfterTest(await MemoryObjectStore.start())
   const [a, b] = await Promise.all([
     startCell({ segmentBytes: 2 ** 20 }, { bucket: store.nodeOption(testFolder()) }),
     startCell(),
   ])
   await a.client.admin.setBucket('s3://meshmq')
-  await fill(a.client, 300, 17_000)
+  await fill(a.client, 420, 17_000)
   await a.client.stream('s').declare({ retention: 'forever', offload: true })
   await untilEvicted(a.mesh, a.client)
   const firstOf = (key: string) => Number(key.split('/').at(-1)!.split('-')[2])
   const keys = [...store.objects.keys()].filter((key) => key.includes('.seg.')).sort((x, y) => firstOf(x) - firstOf(y))
-  for (const key of keys.slice(1, 3)) {
+  const lose = async (key: string) => {
     store.objects.delete(key)
     await a.client.admin.acceptObjectLoss(key)
   }
   const offsets = keys.map(firstOf)
+  const gapBetween = (i: number, end: number) => stopped('gap', `offsets ${offsets[i]} to ${offsets[end]! - 1} `)
+  for (const i of [1, 2, 4]) await lose(keys[i]!)
   run(a, b)
-  for (const i of [1, 2]) {
-    const problem = stopped('gap', `offsets ${offsets[i]} to ${offsets[i + 1]! - 1} `)
-    await untilLink(b, { ...problem, skipped: offsets[i]! - offsets[1]! })
-    await b.client.admin.skipLink('l')
-  }
-  await untilLink(b, { state: 'running', lag: 0, copied: 300 - offsets[3]! + offsets[1]! })
+  await untilLink(b, gapBetween(1, 3))
+  await b.client.admin.skipLink('l')
+  await untilLink(b, { ...gapBetween(4, 5), skipped: offsets[3]! - offsets[1]! })
+  await b.client.admin.skipLink('l')
+  await untilLink(b, { state: 'running', lag: 0, skipped: offsets[5]! - offsets[4]! + offsets[3]! - offsets[1]! })
 })

@@ -1,0 +1,82 @@
+/** Reads the page at a link's position. Stops the link at a gap, or passes the gaps that an operator has skipped. */
+import type { MeshError } from '../../wire/errors.ts'
+import type { LinkRecord } from '../../wire/model/links/link.ts'
+import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
+import { offsetsAfter } from '../stream/stream-message.ts'
+import { gapOf } from './checks.ts'
+import { distance, type EndState, type LinkEnd } from './link-end.ts'
+
+/** Also returns the record without its problem, and after the gaps that it may skip. */
+export async function nextPage(
+  source: LinkEnd,
+  value: LinkRecord,
+  state: EndState,
+  pollMs: number,
+): Promise<{ readonly page: StreamPage; readonly record: LinkRecord }> {
+  const { identity, partitions, isCompacted, completeFrom, guardsCopies } = state
+  const gap = (what: string, range?: OffsetRange) => gapOf(what, state, value.offsets, range)
+  let { offsets, deletionsFrom } = value
+  if (value.skipsGaps) {
+    offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
+    deletionsFrom = completeFrom
+  }
+  // A read that does not wait gets nothing from the bucket.
+  const waitMs = (value.skipsGaps || value.problem) && !state.offloadedBytes ? 0 : pollMs
+  const [namedPartition, namedFirst = 0, namedCount = 0] = value.gap ?? []
+  const recordAt = (at: readonly number[]): LinkRecord => {
+    const cleared = { problem: undefined, outage: undefined, afterRefused: undefined, skipsGaps: undefined }
+    const skipped = value.skipped + distance(value.offsets, at)
+    return { ...value, ...cleared, gap: undefined, offsets: at, deletionsFrom, skipped }
+  }
+  for (;;) {
+    const cursor = { identity, offsets, waitMs, ...(deletionsFrom && { deletionsFrom }) }
+    const page = await source.page(cursor).catch((error: MeshError) => {
+      throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
+    })
+    // A node of release 0.4.0 reports no trim of a compacted stream to a reader at offset 0, or below `deletionsFrom`.
+    const hidesGap = (first: number, number: number) =>
+      first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
+    if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
+    if (page.gap === undefined) return { page, record: recordAt(offsets) }
+    const [partition, offset, count] = page.gap
+    const isNamed = partition === namedPartition && offset < namedFirst + namedCount
+    const isTrimmed = offset < (await source.state()).partitions[partition]!.first
+    let end = offset + count
+    if (!value.skipsGaps) {
+      if (!isTrimmed)
+        end = isNamed ? Math.max(end, namedFirst + namedCount) : await endOfLoss(source, state, partition, end, pollMs)
+      throw gap(`the offsets ${offset} to ${end - 1} of partition ${partition}`, [partition, offset, end - offset])
+    }
+    // A skip follows the retention, but gives up only those lost messages that its problem has named.
+    if (!isTrimmed) {
+      if (!isNamed) return { page: { offsets, ranges: [] }, record: recordAt(offsets) }
+      // Each lost object takes a request to the bucket, so the progress is committed.
+      offsets = page.offsets.with(partition, Math.min(end, namedFirst + namedCount))
+      const rest = end < namedFirst + namedCount && { skipsGaps: true, gap: value.gap }
+      return { page: { offsets, ranges: [] }, record: { ...recordAt(offsets), ...rest } }
+    }
+    offsets = offsetsAfter({ offsets: page.offsets, ranges: [page.gap] })
+  }
+}
+
+/** A page reports the loss of one segment. Returns the end of those that adjoin it, as far as they are known in time. */
+async function endOfLoss(
+  source: LinkEnd,
+  { identity, partitions }: EndState,
+  partition: number,
+  end: number,
+  waitMs: number,
+): Promise<number> {
+  const ends = partitions.map(({ next }) => next)
+  while (end < ends[partition]!) {
+    const { gap } = await source
+      .page({ identity, offsets: ends.with(partition, end), ends, waitMs })
+      .catch((error: MeshError) => {
+        if (error.code !== 'Overloaded') throw error
+        return { gap: undefined }
+      })
+    if (gap?.[0] !== partition || gap[1] !== end) break
+    end += gap[2]
+  }
+  return end
+}
