@@ -54,8 +54,8 @@ export class OtherLinks {
   async checkOpened(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const others = await this.#list()
     const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
-    const twin = others.find(([, it]) => !it.isRemoved && it.source === record.source && it.into === record.into)
-    if (twin) throw stop(`the link '${twin[0]}' copies the same stream into '${record.into}'; remove one of the two`)
+    const same = others.find(([, it]) => !it.isRemoved && it.source === record.source && it.into === record.into)
+    if (same) throw stop(`the link '${same[0]}' copies the same stream into '${record.into}'; remove one of the two`)
     const suspects = sourceIdsOf(others.filter(([, it]) => clusterOf(it) === from.cluster))
     if (suspects.size === 0) return
     const found = await this.#find(record, record.unchecked ?? [], (id) => suspects.has(id), from, to)

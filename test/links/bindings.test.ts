@@ -96,7 +96,7 @@ it('A link that would repeat an earlier one is refused, under a new name or afte
   await expect(run(a, b).ended).rejects.toThrow('already has messages')
 })
 
-it('A link stops if a reset makes it the twin of another', async () => {
+it('A link stops if a reset makes it copy the same stream as another', async () => {
   const [a, b] = await Promise.all([startCell(), startCell()])
   await copyAndEnd(a, b, 1)
   await createAgain(a)
