@@ -68,6 +68,8 @@ export class NodeBucket {
   readonly #stop = new AbortController()
   /** Undefined until the cluster has a bucket. */
   #access: AccessMonitor | undefined
+  /** The bucket and the folder to which the recorded problems apply. */
+  #folder: string | undefined
   #opened: { readonly name: string; readonly store: ObjectStore } | undefined
 
   constructor(given: NodeBucketOptions) {
@@ -129,7 +131,8 @@ export class NodeBucket {
       if (leader() === own) propose({ type: 'folderChosen', folder: uniqueName() })
       return
     }
-    this.#access ??= this.#start()
+    this.#followFolder()
+    this.#access ??= this.#monitorAccess()
     this.#run(this.#access)
     this.#run(this.#evictor)
     this.#run(this.#options.verifier)
@@ -228,6 +231,7 @@ export class NodeBucket {
 
   #report(): Pick<BucketMember, 'problem'> & Pick<BucketMetrics, 'localBytes' | 'damaged'> {
     const { claims, machine, verdicts } = this.#options
+    this.#followFolder()
     const problem =
       this.#access?.problem ?? claims.problem ?? this.#workers.map(({ failures }) => failures.problem).find(Boolean)
     const damaged = machine.bucket.current === undefined ? 0 : verdicts.damagedCount
@@ -238,9 +242,20 @@ export class NodeBucket {
     return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier, this.#options.notices]
   }
 
-  #start(): AccessMonitor {
-    const { onFatal, random, verifier } = this.#options
-    verifier.runPasses(random()).catch(onFatal)
+  /** Starts the daily pass with the first folder, and forgets the problems of each former one. */
+  #followFolder(): void {
+    const { claims, machine, onFatal, random, verifier } = this.#options
+    const bucket = machine.bucket.current
+    const folder = bucket?.folder ? `${bucket.name} ${bucket.path}` : undefined
+    if (folder === undefined || folder === this.#folder) return
+    if (this.#folder === undefined) verifier.runPasses(random()).catch(onFatal)
+    this.#folder = folder
+    this.#access = undefined
+    claims.reset()
+    for (const { failures } of this.#workers) failures.clear()
+  }
+
+  #monitorAccess(): AccessMonitor {
     return new AccessMonitor(this.#options, () => {
       for (const { failures } of this.#workers) failures.clear()
     })

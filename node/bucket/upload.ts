@@ -49,7 +49,13 @@ export function upload(options: UploadOptions, segment: StreamSegment, parts: Ui
  */
 export function copyObject(options: UploadOptions, segment: OffloadedSegment, source = segment): Promise<void> {
   const { key: from, bytes, isLost } = source.object
-  return giveObject(options, segment, bytes, (store, key) => store.copy(from, key, options.signal), isLost)
+  const copy = (store: ObjectStore, key: string) =>
+    store.copy(from, key, options.signal).catch(async (error: unknown) => {
+      // Not every store reports a missing source as missing. SeaweedFS calls it an invalid argument.
+      await store.get(from, 0, 1, options.signal)
+      throw error
+    })
+  return giveObject(options, segment, bytes, copy, isLost)
 }
 
 async function giveObject(

@@ -119,7 +119,7 @@ describe('a copy of the data directories', () => {
     await cluster.pass(2 * DELETE_AFTER_MS)
     expect(store.segmentKeys).toHaveLength(3)
     store.ageMs = NOTICE_MS_MIN + 1
-    await cluster.until(() => store.objects.size === claimsIn(store).length)
+    await cluster.until(() => ![...store.objects.keys()].some((key) => /borrowed-by|\.seg\./.test(key)))
   })
 })
 
@@ -226,9 +226,12 @@ describe('bucket set', () => {
     replica.objects.delete(keys[2]!)
     store.fault = () => 'down'
     await useStore(cluster, (name) => ({ acme: store, acme_west: replica })[name] ?? empty)
+    await cluster.until(() => cluster.nodes.every((node) => warningsOf(node) !== ''))
     await expect(set(cluster, 's3://typo/prod')).rejects.toThrow("none of the cluster's 3 objects")
     await expect(set(cluster, 's3://acme_west/other')).rejects.toThrow('the prefix cannot change')
     expect(await set(cluster, 's3://acme_west/prod')).toEqual([keys[2]])
+    const { members } = (await cluster.run(cluster.client.admin.bucketStatus()))!
+    expect(members.map(({ problem }) => problem)).toEqual([undefined, undefined, undefined])
     await cluster.until(() => cluster.nodes.every((node) => warningsOf(node).startsWith('1 objects in the bucket')))
     await cluster.run(cluster.client.admin.acceptObjectLoss(keys[2]!))
     expect([await cluster.gapsAt(cluster.leader), usageOf(cluster).folder]).toEqual([[8, 9, 10, 11], folder])
@@ -255,6 +258,17 @@ describe('bucket set', () => {
     await cluster.append(8)
     await evicted()
     expect(warningsOf(cluster.leader)).toBe('')
+  })
+
+  it('gives a copy of the cluster a folder of its own, although the claims were deleted', async () => {
+    const { cluster, store, keys } = await evictedCluster(1)
+    const staging = cluster.copy()
+    for (const key of claimsIn(store)) store.objects.delete(key)
+    await start(staging)
+    await set(staging, 's3://acme/prod')
+    await staging.run(staging.client.stream('s').delete())
+    await staging.pass(3 * DELETE_AFTER_MS)
+    expect(store.segmentKeys).toEqual(keys.toSorted())
   })
 
   it('accepts an empty store only on request, and a return to the first one repairs from the originals', async () => {
@@ -310,6 +324,22 @@ describe('the folder of machine version 6', () => {
     })
     await cluster.until(() => cluster.leader.core!.replica.machine.bucket.current!.claim !== undefined)
     expect(claimsIn(used)).toHaveLength(1)
+  })
+
+  it('loses nothing to a copy that is still at that version', async () => {
+    const { cluster, store, evicted, liveKeys } = await bucketCluster({ nodes: 1, heldBackAt: 6 })
+    await cluster.append(14)
+    await evicted()
+    const [keys, staging] = [liveKeys(), cluster.copy()]
+    cluster.nodes[0]!.release = 'present'
+    await start(cluster)
+    await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
+    await cluster.until(() => claimsIn(store).length > 0)
+    await start(staging)
+    await staging.run(staging.client.stream('s').delete())
+    await staging.pass(3 * DELETE_AFTER_MS)
+    const { members } = (await staging.run(staging.client.admin.bucketStatus()))!
+    expect([store.segmentKeys, members[0]!.problem]).toEqual([keys.toSorted(), expect.stringContaining('is a copy')])
   })
 
   it('gets no claim in a store that has only its older objects', async () => {

@@ -55,7 +55,12 @@ export class SimulatedBucket {
           this.downloadedBytes += length
           return new Uint8Array(this.#stored(key).subarray(position, position + length))
         }),
-      copy: (from, to) => call('copy', to, () => void this.objects.set(to, this.#stored(from))),
+      copy: (from, to) =>
+        call('copy', to, () => {
+          // As in SeaweedFS, the error does not say that the source is missing.
+          if (!this.objects.has(from)) throw new BucketError(`${from} is an invalid argument`)
+          this.objects.set(to, this.#stored(from))
+        }),
       delete: (key) => call('delete', key, () => void this.objects.delete(key)),
       async *list(prefix) {
         yield await call('list', prefix, () => listing(prefix))

@@ -1,6 +1,7 @@
 /** The part of `meshmq bucket set` that examines a store, and writes the claim that makes it the cluster's. */
 import { MeshError } from '../../../wire/errors.ts'
 import { type BucketAddress, bucketUrlOf, type ClaimedBucket } from '../../../wire/model/management/bucket.ts'
+import { segmentNameIn } from '../../machine/index.ts'
 import { faultsOf, findMissing } from '../checks/missing.ts'
 import { compareClaims, describeStore, type FolderOptions, writeClaim } from './folder.ts'
 
@@ -29,8 +30,17 @@ export async function claimBucket(
         "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
     )
   }
-  const folder = formerFolder === '' || isShared ? uniqueName() : formerFolder
+  // Without a claim, nothing tells whether the folder's objects belong to this cluster, or to the one that it was copied from.
+  const isUnproven =
+    formerFolder === '' || (own.length === 0 && (await hasSegments(options, name, `${prefix}${formerFolder}/`)))
+  const folder = isUnproven || isShared ? uniqueName() : formerFolder
   const claim = await writeClaim(options, { name, path: `${prefix}${folder}/` })
   const faults = faultsOf(options, missing, () => 'the bucket lacks the object, or has only a part of it')
   return { formerFolder, folder, claim, missing: { count: missing.length, faults } }
+}
+
+async function hasSegments({ signal, store }: FolderOptions, bucket: string, path: string): Promise<boolean> {
+  for await (const page of store(bucket).list(path, signal))
+    if (page.some(({ key }) => segmentNameIn(key) !== undefined)) return true
+  return false
 }

@@ -98,15 +98,20 @@ export class Claims {
   /** Rejects with BucketError unless the store is the cluster's now, and no other cluster has claimed the folder. */
   async confirmOwner(): Promise<void> {
     const { clock, machine, signal } = this.#options
+    if (!machine.bucket.hasClaims) await this.#refuseAnyClaim().catch(rejectAsBucketError)
     if (!machine.bucket.hasClaims) return
     const deadlineMs = clock.now() + CLAIM_WAIT_MS
     for (; !signal.aborted && clock.now() < deadlineMs; await pause(clock, POLL_MS, signal)) {
-      const comparison = await this.#compare().catch((error: unknown) => {
-        throw error instanceof MeshError ? new BucketError(`the claims cannot be compared: ${error.message}`) : error
-      })
+      const comparison = await this.#compare().catch(rejectAsBucketError)
       if (comparison === this.#owned) return
     }
     throw new BucketError(this.problem ?? 'the cluster has not claimed a folder in the bucket yet')
+  }
+
+  /** Forgets the problems of the former bucket or folder. */
+  reset(): void {
+    this.problem = undefined
+    this.#formerBucket = undefined
   }
 
   /** Call it once a second, while there is a leader. */
@@ -120,12 +125,14 @@ export class Claims {
     const isRenewalDue = this.isOwner && this.problem === undefined && this.#isRenewalDue()
     if (stateKey === this.#checked.stateKey && nowMs - this.#checked.atMs < intervalMs && !isRenewalDue) return
     this.#checked = { atMs: nowMs, stateKey }
+    const identity = this.#identity()
     try {
       await this.#maintain()
       this.problem = undefined
     } catch (error) {
-      // Without a quorum the comparison says nothing about the store.
-      if (error instanceof MeshError) this.#checked.stateKey = ''
+      // Without a quorum the comparison says nothing about the store, and nor does that of a former bucket.
+      if (error instanceof MeshError || (error instanceof BucketError && !this.#isPresent(identity)))
+        this.#checked.stateKey = ''
       else {
         const { message } = asBucketError(error)
         if (this.problem === undefined && !signal.aborted)
@@ -133,6 +140,17 @@ export class Claims {
         this.problem = message
       }
     }
+  }
+
+  /** A cluster below machine version 7 writes no claims. So a claim means that it runs on an older copy of its data. */
+  async #refuseAnyClaim(): Promise<void> {
+    const identity = this.#identity()
+    const { isShared } = await compareClaims(this.#options, identity)
+    if (!isShared || this.#options.machine.bucket.hasClaims) return
+    throw new BucketError(
+      `another cluster has claimed the folder ${identity.path}, so this one is a copy or was rolled back, and deletes ` +
+        'nothing. It takes a folder of its own after meshmq cluster upgrade',
+    )
   }
 
   async #maintain(): Promise<void> {
@@ -247,6 +265,10 @@ export class Claims {
     const present = this.#options.machine.bucket.current!
     return name === present.name && path === present.path
   }
+}
+
+function rejectAsBucketError(error: unknown): never {
+  throw error instanceof MeshError ? new BucketError(`the claims cannot be compared: ${error.message}`) : error
 }
 
 /** An object that another store lacks is not lost, so readers must not skip its messages. */
