@@ -4,7 +4,7 @@
  */
 import { includesPoint } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
-import type { Passage } from './cycle-filter.ts'
+import type { FilterResult } from './cycle-filter.ts'
 import { CLOCK_SKEW_MS } from './duplicates.ts'
 import { decode, type Hop, hopOf, hopsIn } from './hops.ts'
 import { type EndState, type LinkEnd, streamIdOf } from './link-end.ts'
@@ -32,10 +32,10 @@ export class ArrivedMessages {
     this.#destination = destination
   }
 
-  /** Returns those of the passages whose messages have arrived. `isShared`: other links lead into the destination. */
-  async among(passages: readonly Passage[], from: EndState, isShared: boolean): Promise<Set<Passage>> {
+  /** Returns those of the results whose messages have arrived. `isShared`: other links lead into the destination. */
+  async among(results: readonly FilterResult[], from: EndState, isShared: boolean): Promise<Set<FilterResult>> {
     const to = await this.#destination.state()
-    const origins = passages.map((each) => originOf(each, from))
+    const origins = results.map((each) => originOf(each, from))
     const reading = await this.#readingFor(origins, from, to)
     if (isShared) reading.ends = stableEndsOf(to)
     const { words, offsets, ends } = reading
@@ -49,7 +49,7 @@ export class ArrivedMessages {
       }
     }
     reading.offsets = [...ends]
-    return new Set(passages.filter((_, i) => ((words.get(wordOf(origins[i]!)) ?? 0) & bitOf(origins[i]!)) !== 0))
+    return new Set(results.filter((_, i) => ((words.get(wordOf(origins[i]!)) ?? 0) & bitOf(origins[i]!)) !== 0))
   }
 
   /** Frees the memory of the last reading. */
@@ -72,7 +72,7 @@ export class ArrivedMessages {
 }
 
 /** Where the message was first stored. */
-export function originOf({ message, decoded }: Passage, from: EndState): Hop {
+export function originOf({ message, decoded }: FilterResult, from: EndState): Hop {
   return hopsIn(decoded)[0] ?? hopOf(message, from)
 }
 

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { LinkRecord } from '../../wire/model/links/link.ts'
 import { includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
 import { messageCount, replacedStreamText } from '../../wire/model/stream.ts'
-import { destinationOf, type EndState, isSameTerm, type LinkEnd, lagOf, sourceOf } from './link-end.ts'
+import { destinationOf, type EndState, isSameTerm, type LinkEnd, lagOf, sourceOf, streamIdOf } from './link-end.ts'
 import { Stop } from './stop.ts'
 
 export function checkSource({ source, seen, stream }: LinkRecord, state: EndState): void {
@@ -18,6 +18,24 @@ export function checkSource({ source, seen, stream }: LinkRecord, state: EndStat
   throw stop('the source was rolled back to an older state, so its offsets may have changed')
 }
 
+/**
+ * For a source that was restored or rolled back: adds to the problem the offsets from which the link misses no message.
+ * They are those of the source's new start, or the link's own where it was behind.
+ */
+export async function withResumeOffsets(
+  stop: Stop,
+  { source, seen, offsets }: LinkRecord,
+  end: LinkEnd,
+): Promise<Stop> {
+  if (stop.changes.problem?.kind !== 'source') return stop
+  const { cluster, identity, terms } = await end.state()
+  const isSameStream = source.startsWith(cluster) && streamIdOf(source.slice(cluster.length)) === streamIdOf(identity)
+  const restart = terms.find(({ firstMs }) => firstMs > seen[0])
+  if (!isSameStream || restart === undefined || isForgotten(terms, seen[0])) return stop
+  const start = (await end.offsetsAt(restart.firstMs)).map((offset, number) => Math.min(offset, offsets[number] ?? 0))
+  return new Stop('source', `${stop.message}, with the start ${start.join()} to miss no message`)
+}
+
 export function checkDestination(record: LinkRecord, from: EndState, to: EndState): void {
   const { destination, into, offsets } = record
   if (destination === undefined ? !lacksCopies(record, from, to) : destination === destinationOf(to)) return
@@ -27,8 +45,9 @@ export function checkDestination(record: LinkRecord, from: EndState, to: EndStat
 }
 
 /**
- * For a record of release 0.4.0, which does not name its destination: whether the stream has had too few messages. That
- * release counts `copied` across resets, so the source must also still have that many below the position.
+ * A record of release 0.4.0 does not name its destination. So the destination counts as created again if it has had fewer
+ * messages than the link has copied. That release's count includes copies from before a reset, so it is capped at the number of
+ * messages that the source still has below the link's position.
  */
 function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
   const passed = messageCount(from.partitions) - lagOf(from, offsets) - filtered - skipped

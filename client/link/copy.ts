@@ -8,19 +8,19 @@ import { topicProblem } from '../../wire/model/names.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { checkSize } from '../message/encode.ts'
 import type { Packed } from '../publish/pending-items.ts'
-import type { Passage } from './cycle-filter.ts'
+import type { FilterResult } from './cycle-filter.ts'
 import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
 /** Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. */
 export function copyOf(
-  passage: Passage,
+  result: FilterResult,
   from: EndState,
   to: EndState,
   linkSource: string,
   refillsBelow: readonly number[] = [],
 ): Packed | undefined {
-  const { message, decoded, isFiltered, returnsTo } = passage
+  const { message, decoded, isFiltered, returnsTo } = result
   if (decoded instanceof Error)
     throw new MeshError('Validation', `the message cannot be decoded: ${decoded.message}`, { cause: decoded })
   if (isFiltered) return undefined

@@ -10,7 +10,7 @@ import { type Decoded, decode, type Hop, hopOf, hopsIn } from './hops.ts'
 import { type EndState, isSameTerm, type LinkEnd, type StoredMessage, streamIdOf } from './link-end.ts'
 import { isRefusal, Stop } from './stop.ts'
 
-export interface Passage {
+export interface FilterResult {
   readonly message: StoredMessage
   readonly decoded: Decoded | Error
   readonly isFiltered: boolean
@@ -25,7 +25,7 @@ interface Origin {
 }
 
 /** A hop whose message only a read of its stream can confirm. */
-interface Doubt {
+interface UnconfirmedHop {
   readonly message: StoredMessage
   readonly partition: number
   readonly offset: number
@@ -37,7 +37,7 @@ export class CycleFilter {
   readonly #from: EndState
   /** By name. `unknown`: the runner may not read the stream. */
   readonly #origins = new Map<string, Origin | 'gone' | 'unknown'>()
-  readonly #doubts = new Map<Origin, Doubt[]>()
+  readonly #unconfirmedHops = new Map<Origin, UnconfirmedHop[]>()
   /** The messages that the destination's cluster has not lost. */
   readonly #kept = new Set<StoredMessage>()
 
@@ -46,29 +46,29 @@ export class CycleFilter {
     this.#destination = { end: destination, state: to }
   }
 
-  async passagesOf(messages: readonly StoredMessage[], maxHops: number): Promise<Passage[]> {
+  async filter(messages: readonly StoredMessage[], maxHops: number): Promise<FilterResult[]> {
     const [from, to] = [this.#from, this.#destination.state]
     const [ids, isOneCluster] = [[from, to].map(({ identity }) => streamIdOf(identity)), isSameTerm(from, to)]
     // A restored cluster shares the older messages of a stream with its original.
     const sharesHistory = !isOneCluster && from.cluster === to.cluster && ids[0] === ids[1]
-    const passages: Omit<Passage, 'isFiltered'>[] = []
+    const results: Omit<FilterResult, 'isFiltered'>[] = []
     for (const message of messages) {
       const decoded = decode(message)
       const visits = hopsIn(decoded).filter(([cluster]) => cluster === to.cluster)
-      passages.push({ message, decoded, returnsTo: isOneCluster ? undefined : visits[0] })
+      results.push({ message, decoded, returnsTo: isOneCluster ? undefined : visits[0] })
       for (const hop of sharesHistory ? [...visits, hopOf(message, from)] : visits) {
         if (isOneCluster ? ids.includes(streamIdOf(hop[1])) : await this.#isKept(message, hop)) this.#kept.add(message)
       }
     }
-    for (const [origin, doubts] of this.#doubts) await this.#resolve(origin, doubts)
-    return passages.map(({ message, decoded, returnsTo }) => {
+    for (const [origin, unconfirmedHops] of this.#unconfirmedHops) await this.#resolve(origin, unconfirmedHops)
+    return results.map(({ message, decoded, returnsTo }) => {
       const hops = hopsIn(decoded)
       const isTooFar = hops.length >= maxHops && returnsTo !== hops[0]
       return { message, decoded, returnsTo, isFiltered: isTooFar || this.#kept.has(message) }
     })
   }
 
-  /** Also returns false if it has recorded a doubt. */
+  /** Also returns false if it has recorded the hop as unconfirmed. */
   async #isKept(message: StoredMessage, hop: Hop): Promise<boolean> {
     const [, identity, termFirstMs, wallMs, place] = hop
     const to = this.#destination.state
@@ -83,9 +83,9 @@ export class CycleFilter {
     const origin = isOtherStream ? await this.#originOf(place[0], streamIdOf(identity)) : this.#destination
     if (origin === 'gone') return to.bindings.some((pattern) => topicMatches(pattern, message.row.topic))
     if (wasConfirmed || origin === 'unknown') return true
-    const doubts = this.#doubts.get(origin) ?? []
-    doubts.push({ message, partition: place[1], offset: place[2], wallMs })
-    this.#doubts.set(origin, doubts)
+    const unconfirmedHops = this.#unconfirmedHops.get(origin) ?? []
+    unconfirmedHops.push({ message, partition: place[1], offset: place[2], wallMs })
+    this.#unconfirmedHops.set(origin, unconfirmedHops)
     return false
   }
 
@@ -109,12 +109,12 @@ export class CycleFilter {
    * These messages were stored before a backup and read by a link after it. Their transactions may have been open in
    * the backup, and aborted since the restore.
    */
-  async #resolve(origin: Origin, doubts: readonly Doubt[]): Promise<void> {
+  async #resolve(origin: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const { stream, partitions } = origin.state
-    for (const number of new Set(doubts.map(({ partition }) => partition))) {
+    for (const number of new Set(unconfirmedHops.map(({ partition }) => partition))) {
       const stats = partitions[number]
       if (stats === undefined) continue
-      const stored = doubts.filter(({ partition, offset }) => partition === number && offset < stats.next)
+      const stored = unconfirmedHops.filter(({ partition, offset }) => partition === number && offset < stats.next)
       if (stored.some(({ offset }) => offset >= endsOf(stats).stable))
         throw new Stop('setup', `'${stream}' has an open transaction, whose end decides which messages come back`)
       for (const { message, offset } of stored) if (offset < stats.first) this.#kept.add(message)
@@ -122,10 +122,14 @@ export class CycleFilter {
     }
   }
 
-  async #readPartition({ end, state }: Origin, partition: number, doubts: readonly Doubt[]): Promise<void> {
-    const offsets = doubts.map(({ offset }) => offset)
+  async #readPartition(
+    { end, state }: Origin,
+    partition: number,
+    unconfirmedHops: readonly UnconfirmedHop[],
+  ): Promise<void> {
+    const offsets = unconfirmedHops.map(({ offset }) => offset)
     const stable = state.partitions.map((each) => endsOf(each).stable)
-    const keys = new Set(doubts.map(({ message }) => message.row.key))
+    const keys = new Set(unconfirmedHops.map(({ message }) => message.row.key))
     const [wanted, storedMs, lastOfKey] = [new Set(offsets), new Map<number, number>(), new Map<unknown, number>()]
     // Compaction may have replaced a message. It must not come back as the newest value of its key.
     const ends = state.isCompacted ? stable : stable.with(partition, Math.max(...offsets) + 1)
@@ -137,7 +141,7 @@ export class CycleFilter {
         if (!hopsIn(decode(each)).some(([cluster]) => cluster === state.cluster)) lastOfKey.set(row.key, offset)
       }
     }
-    for (const { message, offset, wallMs } of doubts) {
+    for (const { message, offset, wallMs } of unconfirmedHops) {
       if (storedMs.get(offset) === wallMs || (lastOfKey.get(message.row.key) ?? 0) > offset) this.#kept.add(message)
     }
   }

@@ -21,9 +21,16 @@ import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
 import { ArrivedMessages, originOf } from './arrived-messages.ts'
-import { checkDeletedAhead, checkDeletions, checkDestination, checkEnds, checkSource } from './checks.ts'
+import {
+  checkDeletedAhead,
+  checkDeletions,
+  checkDestination,
+  checkEnds,
+  checkSource,
+  withResumeOffsets,
+} from './checks.ts'
 import { copyOf } from './copy.ts'
-import { CycleFilter, type Passage } from './cycle-filter.ts'
+import { CycleFilter, type FilterResult } from './cycle-filter.ts'
 import {
   destinationOf,
   distance,
@@ -252,8 +259,8 @@ export class LinkRunner {
     from: EndState,
     to: EndState,
   ): Promise<void> {
-    const unique = await new CycleFilter(from, this.#destination, to).passagesOf(messages, this.#settings.maxHops)
-    const { passages, turn } = await this.#withoutArrived(unique, record, from, to)
+    const unique = await new CycleFilter(from, this.#destination, to).filter(messages, this.#settings.maxHops)
+    const { results, turn } = await this.#withoutArrived(unique, record, from, to)
     const linkSourceOf = await this.#linked.decide(messages, from, to)
     for (;;) {
       const batch = messages.slice(0, this.#batchMax)
@@ -263,7 +270,7 @@ export class LinkRunner {
         (messages[batch.length] ?? batch.at(-1))?.row.wallMs ?? record.behindSinceMs ?? from.terms.at(-1)!.lastMs
       const deletedAhead = await checkDeletedAhead(record, offsets, this.#source, from)
       try {
-        const copies = passages
+        const copies = results
           .slice(0, batch.length)
           .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), record.refillsBelow) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
@@ -293,13 +300,13 @@ export class LinkRunner {
    * that makes the batch conflict if one of them has brought such messages meanwhile.
    */
   async #withoutArrived(
-    passages: readonly Passage[],
+    results: readonly FilterResult[],
     { into, startedMs = 0 }: LinkRecord,
     from: EndState,
     to: EndState,
   ) {
-    const wanted = passages.filter(({ isFiltered }) => !isFiltered)
-    if (wanted.length === 0) return { passages, turn: [] }
+    const wanted = results.filter(({ isFiltered }) => !isFiltered)
+    if (wanted.length === 0) return { results, turn: [] }
     // If only the newer message of a key were filtered, an older one that the destination has removed would replace it.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
     const storedBy = (ms: number) =>
@@ -309,12 +316,12 @@ export class LinkRunner {
     if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()
     const isShared = older.length > 0 && (await this.#others.leadInto(into))
     const doubtful = isShared ? older : keepsKeys ? [] : wanted.filter((each) => originOf(each, from)[3] <= startedMs)
-    if (doubtful.length === 0) return { passages, turn: [] }
+    if (doubtful.length === 0) return { results, turn: [] }
     const key = turnOf(into)
     const ifRevision = isShared ? await this.#records.revisionOf(key) : undefined
     const arrived = await this.#arrived.among(doubtful, from, isShared)
     return {
-      passages: passages.map((each) => (arrived.has(each) ? { ...each, isFiltered: true } : each)),
+      results: results.map((each) => (arrived.has(each) ? { ...each, isFiltered: true } : each)),
       turn: ifRevision === undefined ? [] : [storeWrite(LINKS_STORE, 'set', key, true, { ifRevision })],
     }
   }
@@ -336,8 +343,9 @@ export class LinkRunner {
 
   /** Records the problem of a round, and waits for an operator's change or for the next attempt. */
   async #stop({ value, revision }: Entry, error: unknown): Promise<void> {
-    const stop = isRefusal(error) ? new Stop('setup', error.message) : error
-    if (!(stop instanceof Stop)) throw error
+    const cause = isRefusal(error) ? new Stop('setup', error.message) : error
+    if (!(cause instanceof Stop)) throw error
+    const stop = await withResumeOffsets(cause, value, this.#source).catch(() => cause)
     this.#before = undefined
     this.#warn('a link has stopped', stop.message)
     const behindSinceMs = value.behindSinceMs ?? this.#context.clock.wallMs()

@@ -62,7 +62,7 @@ it('A copy that was made for a stream does not reach its successor', async () =>
   const destination = new LinkEnd('destination', b.client, 's', undefined)
   const [from, to] = [await source.state(), await destination.state()]
   const page = await source.page({ identity: from.identity, offsets: [0], waitMs: 0 })
-  const [passage] = await new CycleFilter(from, destination, to).passagesOf(messagesOf(page), 1)
+  const [passage] = await new CycleFilter(from, destination, to).filter(messagesOf(page), 1)
   await createAgain(b)
   const content = contentOf([copyOf(passage!, from, to, from.cluster)!], [], () => {})
   await expect(destination.session.publisher.transact(content, {}, undefined)).rejects.toThrow('created again')

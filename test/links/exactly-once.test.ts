@@ -97,6 +97,29 @@ describe('a link stops until a reset', () => {
     await untilLink(b, { ...stopped('source', 'reset the link'), copied: 2 })
   })
 
+  it.each([
+    ['behind', [2]],
+    ['ahead of', []],
+  ])(
+    'if its source is restored, and names the offsets at which to continue if it was %s the backup',
+    async (_, late) => {
+      const [a, b] = await Promise.all([startCell(), startCell()])
+      await copyAndEnd(a, b, 1)
+      await append(a, ...late)
+      const restore = await backUp(a)
+      if (late.length === 0) {
+        const runner = run(a, b)
+        await append(a, 'lost')
+        await untilBodies(b, [1, 'lost'])
+        await runner.close()
+      }
+      const restored = await restore()
+      await append(restored, 3, 4)
+      run(restored, b)
+      await untilLink(b, stopped('source', 'with the start 1 to'))
+    },
+  )
+
   it('if its source is rolled back, even when no message below the position is left to compare', async () => {
     const [a, b] = await Promise.all([startCell({ retention: { count: 1 } }), startCell()])
     const [directory, copy] = [a.mesh.dataDir('n1'), a.mesh.dataDir('copy')]
