@@ -119,6 +119,7 @@ export function stagesOf(isFull) {
     // The minimum coverage applies only to runs with all seeds.
     { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, lane: 'background' },
     { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, lane: 'background' },
+    { name: 'system-operator', command: `npm run system:operator -- ${seeds(15, 200)}`, lane: 'background' },
     { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, lane: 'background' },
   ]
 }

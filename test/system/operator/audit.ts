@@ -86,22 +86,25 @@ export function untilOffloaded(world: World, site: Site): Promise<void> {
 export async function audit(world: World, site: Site): Promise<void> {
   await world.traffic
   world.trace.note('audit', site.name)
+  const ledger = site.ledgers.get(ORDERS)!
+  const losses = ledger.accepted.length
   await repair(world, site)
   await untilOffloaded(world, site)
-  const hasGaps = site.ledgers.get(ORDERS)!.accepted.length > 0
-  if (hasGaps || world.random.chance(0.3)) {
-    const kind = world.random.pick(Object.keys(readers) as (keyof typeof readers)[])
+  const hasNewLoss = ledger.accepted.length > losses
+  // The caches may still have the lost messages.
+  if (hasNewLoss && world.draws('readsAcrossLosses', 0.7)) await site.restart()
+  for (const kind of Object.keys(readers) as (keyof typeof readers)[]) {
+    if (!hasNewLoss && !world.random.chance(ledger.accepted.length > 0 ? 0.25 : 0.06)) continue
     world.note(kind)
-    if (hasGaps) world.counts.readsAcrossLosses++
     await readWith(world, site, kind, readers[kind])
   }
-  await checkStreams(world, site)
+  await checkStreams(world, site, 'all')
 }
 
 /** Reads each stream. It may have a message twice only if a reset has asked for that. */
-export async function checkStreams(world: World, site: Site): Promise<void> {
+export async function checkStreams(world: World, site: Site, what: 'all' | 'new'): Promise<void> {
   for (const [name, ledger] of site.ledgers) {
-    await read(world, site, name)
+    await read(world, site, name, what)
     const isCopy = world.links.some((link) => link.destination === site && link.stream === name)
     const seen = new Set<number>()
     for (const id of ledger.known.values()) {

@@ -5,6 +5,7 @@ import type { OffloadedSegment } from '../../../node/machine/index.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { checkBucket, putBack, untilOffloaded } from './audit.ts'
 import { backUp, goBack, startBeside } from './copies.ts'
+import { faults } from './faults.ts'
 import { publish } from './publishers.ts'
 import { SUCCEEDS } from './simulation.ts'
 import { isSegmentKey } from './stores.ts'
@@ -18,16 +19,29 @@ function willLose({ production, stores }: World, segment: OffloadedSegment): voi
   if (!production.keeps(segment)) production.destroyed.add(segment.name)
 }
 
+/** Lowers the nodes' limit for local copies, and waits for the checkpoint that an eviction needs. */
+async function evictAll(world: World): Promise<void> {
+  const { production } = world
+  if (production.localBytes > 0) {
+    production.localBytes = 0
+    production.configure('real')
+    await production.restart()
+  }
+  await world.sleep(7_000)
+}
+
 /** An object disappears, or its first block is damaged. The operator works on for a while before the next check. */
 export async function damageObject(world: World): Promise<void> {
   const { production, random, stores } = world
+  const isKept = random.chance(0.5)
+  if (!isKept) await evictAll(world)
   const intact = (await production.offloaded()).filter(({ object }) => stores.isIntact(object.key))
-  const kept = intact.filter((segment) => production.keeps(segment))
-  const segment = random.pick(kept.length > 0 && random.chance(0.6) ? kept : intact)
+  const fitting = intact.filter((segment) => production.keeps(segment) === isKept)
+  const segment = random.pick(fitting.length > 0 ? fitting : intact)
   if (segment === undefined) return
   const { key } = segment.object
   willLose(world, segment)
-  const isMissing = random.chance(0.5)
+  const isMissing = random.chance(world.settings.isLarge ? 0.2 : 0.6)
   world.note(
     isMissing ? 'missingObjects' : 'damagedObjects',
     `${key}, ${production.keeps(segment) ? 'not ' : ''}evicted`,
@@ -38,12 +52,8 @@ export async function damageObject(world: World): Promise<void> {
   if (random.chance(0.4)) {
     const copy = await backUp(world, production, random.chance(0.8))
     if (copy !== undefined) world.copies.push(copy)
-  } else if (kept.includes(segment) && world.draws('evictionsAfterDamage', 0.8)) {
-    production.localBytes = 0
-    production.configure('real')
-    await production.restart()
-    await world.sleep(7_000)
-  } else if (random.chance(0.5)) await production.restart()
+  } else if (production.keeps(segment) && world.draws('evictionsAfterDamage', 0.8)) await evictAll(world)
+  else if (random.chance(0.7)) await production.restart()
 }
 
 /** An object whose loss was accepted turns up again. All its messages must be back, also in the next backup. */
@@ -139,14 +149,18 @@ export async function deleteClaims(world: World): Promise<void> {
   for (const key of stores.objects.keys()) if (!isSegmentKey(key)) stores.objects.delete(key)
   await world.pause(6_000)
   await world.retry(SUCCEEDS, () => production.client.admin.setBucket(stores.url))
+  // The command takes a new folder, since the old one may now belong to a copy of the cluster.
+  production.folder &&= undefined
 }
 
-/** A node starts with an empty directory, and may crash while it copies the data. */
+/** A node that has lagged starts with an empty directory, and may crash while it copies the data. */
 export async function replaceNode(world: World): Promise<void> {
   const { production, random } = world
   if (production.nodes.length === 1) return
   await world.calmly(production, async () => {
     const node = random.pick(production.nodes)
+    await faults.lateListings(world, production, node)
+    await world.sleep(2_000).then(() => production.caughtUp())
     world.note('replacedNodes', node.id)
     node.crash()
     node.wipe()

@@ -3,7 +3,6 @@ import { readContents } from '../../../node/backup/contents.ts'
 import { GROUP } from '../../../node/core/core.ts'
 import { segmentNameIn } from '../../../node/machine/index.ts'
 import { Violation } from '../../simulation/violation.ts'
-import type { DirectoryImage } from '../data-directory.ts'
 import { EPOCH_MS } from '../node.ts'
 import { audit } from './audit.ts'
 import type { Ledger } from './ledger.ts'
@@ -12,19 +11,11 @@ import { publish, startTraffic, transact } from './publishers.ts'
 import { SUCCEEDS } from './simulation.ts'
 import type { Site } from './site.ts'
 import { awaitDeletions, createAgain, releaseObjects } from './streams.ts'
-import { ORDERS, type Role, type World } from './world.ts'
+import { type Copy, ORDERS, type Role, type World } from './world.ts'
 
 const VALID = 'a backup that is called valid has its messages'
 /** A copy that expires sooner than this is not started beside its original. */
 const START_MS = 10_000
-
-export interface Copy {
-  /** A backup file, or the directories of a cold copy. */
-  readonly content: Buffer | readonly DirectoryImage[]
-  readonly ledgers: Map<string, Ledger>
-  /** In simulated time. Infinite if the copy needs no object. */
-  readonly validUntilMs: number
-}
 
 const copyOf = (ledgers: Map<string, Ledger>) => new Map([...ledgers].map(([name, ledger]) => [name, ledger.copy()]))
 
@@ -143,7 +134,7 @@ export async function rescue(world: World): Promise<void> {
   await production.stop()
   const { id, disk } = random.pick(production.nodes)
   const backUpWith = (refer: boolean) =>
-    backUpDirectory(world, id, disk.image(), { refer, acceptLoss: random.chance(0.5) })
+    backUpDirectory(world, id, disk.image(), { refer, acceptLoss: random.chance(0.7) })
   const first = await world.attempt(() => backUpWith(random.chance(0.3)))
   if (first instanceof Error && !first.message.includes('--refer')) throw new Violation(SUCCEEDS, first.message)
   world.note('rescues', id)
@@ -166,7 +157,7 @@ export async function startBeside(world: World, given?: Copy): Promise<void> {
   const endSlowness = stores.inject(({ method }) => isSlow && method === 'copy' && 'down')
   await staging.start()
   await world.pause(4_000)
-  await releaseObjects(world, random.pick([production, staging]))
+  await releaseObjects(world, random.chance(isSlow ? 0.8 : 0.3) ? production : staging)
   await publish(world, staging, random.pick([0, 12]))
   await awaitDeletions(world)
   endSlowness()

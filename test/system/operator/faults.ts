@@ -4,6 +4,8 @@ import type { Site } from './site.ts'
 import type { World } from './world.ts'
 
 const FAULT_MS_MAX = 2_500
+/** The claims are read and renewed at least this often. */
+const CLAIM_INTERVAL_MS = 4_000
 
 type Fault = (world: World, site: Site, node: SimulatedNode) => Promise<void>
 
@@ -21,7 +23,7 @@ function isolate({ network, nodes }: Site, { id }: SimulatedNode): () => void {
   }
 }
 
-const faults = {
+export const faults = {
   crashes: (world, site, node) => crash(world, site, [node]),
   powerFailures: (world, site) => crash(world, site, site.nodes),
   pauses(world, _, node) {
@@ -33,13 +35,19 @@ const faults = {
     const [who, how] = [world.noise.pick(['', `${site.name}/${id}`]), world.noise.pick(['down', 'stalled'] as const)]
     return world.pause(FAULT_MS_MAX).then(world.stores.inject(({ node }) => node.startsWith(who) && how))
   },
-  /** A node gets a listing that is newer than its state. */
+  /** A follower gets a listing with a claim that is newer than its state. */
   async lateListings(world, site, node) {
+    if (node.claimsToLead) return
     const who = `${site.name}/${node.id}`
-    const end = world.stores.inject((call) => call.node === who && call.method === 'list' && 'stalled')
-    await world.sleep(FAULT_MS_MAX)
+    let isListing = false
+    const end = world.stores.inject((call) => {
+      if (call.node !== who || call.method !== 'list' || !call.key.includes('claim')) return false
+      isListing = true
+      return 'stalled'
+    })
+    for (let ms = 0; ms < CLAIM_INTERVAL_MS && !isListing; ms += 100) await world.sleep(100)
     const heal = isolate(site, node)
-    await world.sleep(FAULT_MS_MAX).then(end)
+    await world.sleep(CLAIM_INTERVAL_MS).then(end)
     await world.sleep(400).then(heal)
   },
   async runnerCrashes({ links, noise }) {

@@ -26,8 +26,10 @@ export class Ledger {
   first = 0
   /** The offsets whose loss the operator has accepted. */
   accepted: Range[] = []
-  /** The offsets that the last read has passed as a gap. */
-  gaps: number[] = []
+  /** The offsets that a read has passed as a gap. */
+  readonly gaps = new Set<number>()
+  /** The offset after the last message that was read. */
+  readEnd = 0
 
   see(offset: number, id: number): void {
     const known = this.known.get(offset) ?? id

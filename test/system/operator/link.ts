@@ -5,17 +5,15 @@ import type { SimulatedClient } from '../client.ts'
 import { read } from './readers.ts'
 import { SUCCEEDS } from './simulation.ts'
 import type { Site } from './site.ts'
-import type { Role, World } from './world.ts'
+import type { OperatedLink, Role, World } from './world.ts'
 
 /** The first record that shows lag 0 may be old, and the second may come from a read that began before the message. */
 const RECORDS_MAX = 3
 
-export class Link {
+export class Link implements OperatedLink {
   readonly name: string
   readonly stream: string
-  /** True once a stream of the link was created again, or its source has gone back to a copy. */
   mayStop = false
-  /** While this is true, the link has no runner. */
   isPaused = false
   /** Why the link could not be created. */
   refusal: string | undefined
@@ -99,7 +97,7 @@ export class Link {
   /** Reads both streams, and resolves with their ledgers. */
   async #ledgers() {
     const sites = [this.source, this.destination]
-    for (const site of sites) await read(this.#world, site, this.stream)
+    for (const site of sites) await read(this.#world, site, this.stream, 'new')
     const [from, to] = sites.map(({ ledgers }) => ledgers.get(this.stream)!)
     const copied = new Set(to!.known.values())
     return { from: from!, to: to!, copied, messages: [...from!.known].sort(([a], [b]) => a - b) }
@@ -109,14 +107,14 @@ export class Link {
     const { to, copied, messages } = await this.#ledgers()
     const missing = messages.map(([, id]) => id).filter((id) => !copied.has(id) && !this.#excused.has(id))
     // The destination may have lost messages that nobody had read there.
-    return missing.length > to.gaps.filter((offset) => !to.known.has(offset)).length ? missing : []
+    return missing.length > [...to.gaps].filter((offset) => !to.known.has(offset)).length ? missing : []
   }
 
   async #remedy({ kind, message }: NonNullable<LinkStats['problem']>): Promise<void> {
     // A missing stream or an open transaction ends by itself.
     if (kind === 'setup' && !message.includes('reset')) return
     const { from, messages } = await this.#ledgers()
-    if (kind === 'gap' ? !this.mayStop && from.gaps.length + from.accepted.length === 0 : !this.mayStop)
+    if (kind === 'gap' ? !this.mayStop && from.first + from.accepted.length === 0 : !this.mayStop)
       throw new Violation('a link stops only for a cause', `${this.name}: ${message}`)
     if (kind !== 'gap') return this.reset(true)
     this.#world.note('skips', `${this.name}: ${message}`)

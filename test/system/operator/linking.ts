@@ -28,6 +28,8 @@ export async function setUpLinks(world: World): Promise<void> {
   for (const name of [ORDERS, ...more])
     if (name !== AUDIT || random.chance(0.6)) await addLink(world, 'production', name)
   if (random.chance(0.5)) await addLink(world, 'offsite', ORDERS)
+  // A link that has copied nothing yet is a case of its own for a compacted topic.
+  if (more.includes(TABLE) && random.chance(0.4)) await overtakeLink(world)
 }
 
 /** Adds a link to streams that have messages already. */

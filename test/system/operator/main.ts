@@ -11,5 +11,5 @@ runCommandLine({
   worker: 'test/system/operator/worker.ts',
   mutations,
   witnesses: 'test/system/operator/witnesses.json',
-  selftestSeeds: 300,
+  selftestSeeds: 1_000,
 })

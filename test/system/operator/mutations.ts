@@ -4,6 +4,7 @@ import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
 const CLAIMS = 'node/bucket/claims/claims.ts'
 const FOLDER = 'node/bucket/claims/folder.ts'
 const NOTICES = 'node/bucket/claims/notices.ts'
+const NEXT_PAGE = 'client/link/next-page.ts'
 const CYCLES = 'client/link/cycle-filter.ts'
 
 const OUR_STORE = 'the store is ours if it has our last claim'
@@ -16,7 +17,7 @@ const RETURNS = 'a message that the cluster has lost comes back'
 const GAPS = 'what the source removed before it was copied is a gap, and nothing else is'
 const ONCE = 'no stream gets a message both from its own link and by its bindings'
 
-/** The objects of a run are far smaller than the real cache. This change alone fails no seed. */
+/** The objects of a run are far smaller than the real cache. The recorded seeds pass with this change alone. */
 const tinyCache: Patch = ['node/bucket/cache.ts', 'CACHE_BYTES = 64 * 1024 * 1024', 'CACHE_BYTES = 4096']
 
 export const mutations: readonly Mutation[] = [
@@ -40,23 +41,24 @@ export const mutations: readonly Mutation[] = [
   ]),
   mutate('refuse a bucket whose claims were deleted', 'bucket set recovers from deleted claims', [
     'node/bucket/claims/claim-bucket.ts',
-    'missing.length === expected && ',
+    'missing.length === expected.length && ',
     '',
   ]),
   mutate('overlook a twin', ONE_WRITER, [FOLDER, 'isShared: own.length < claims.length', 'isShared: false']),
-  mutate('compare claims without catching up', 'a follower that lags sees no twin', [
-    FOLDER,
-    '  await catchUp()\n',
-    '',
-  ]),
+  mutate(
+    'let a follower move without catching up',
+    'a follower that lags sees no twin',
+    [FOLDER, '  await catchUp()\n', ''],
+    [CLAIMS, 'if (!isLeader() && clock.now() - this.#unownedSinceMs < TAKEOVER_MS) return', ''],
+  ),
   mutate("take a former leader's claim for a twin's", 'a former leader is no twin', [
     FOLDER,
-    'lastTerms(TERMS_KEPT_MAX)',
-    'lastTerms(1)',
+    'terms, machine.bucket.current?.claim)',
+    'terms.slice(-1), undefined)',
   ]),
   mutate('write no notice', ONE_WRITER, [NOTICES, 'await store().put(key, [Buffer.from(key)], signal)', '']),
   mutate('ignore notices', ONE_WRITER, [NOTICES, 'else borrowers.push(', 'else void (']),
-  mutate('keep a verdict on one node', VERDICTS, ['node/bucket/verdicts.ts', 'of [true, false]', 'of [false]']),
+  mutate('keep a verdict on one node', VERDICTS, ['node/bucket/checks/verdicts.ts', 'of [true, false]', 'of [false]']),
   mutate('never end an accepted loss', VERDICTS, [
     'node/machine/apply/offloading.ts',
     'if (found === undefined || isFaulty',
@@ -68,14 +70,14 @@ export const mutations: readonly Mutation[] = [
     "verify(segment, 'ends')",
   ]),
   mutate('read only the ends in a full check', TOOLS, [
-    'node/bucket/check.ts',
+    'node/bucket/checks/check.ts',
     "full || isLost ? 'full' : 'ends'",
     "'ends'",
   ]),
   mutate('refer to a missing object', TOOLS, [
-    'node/bucket/references.ts',
-    'for (const { name } of unseen.values()) faulty.add(name)',
-    '',
+    'node/bucket/checks/references.ts',
+    'others)) faulty.add(name)',
+    'others)) void name',
   ]),
   mutate('name no missing messages of a backup', TOOLS, [
     'node/backup/contents.ts',
@@ -141,15 +143,12 @@ export const mutations: readonly Mutation[] = [
     'to.guardsCopies && returnsTo ? 1 : undefined',
     'undefined',
   ]),
-  mutate('pass over a gap', GAPS, [
-    'client/link/runner.ts',
-    'if (!value.skipsGaps) throw gap(`the offsets',
-    'if (false) throw gap(`the offsets',
-  ]),
+  mutate('pass over a gap', GAPS, [NEXT_PAGE, '    if (!value.skipsGaps) {', '    if (false) {']),
   mutate('take aborted records for a gap', GAPS, [
-    'client/link/runner.ts',
-    'if (page.gap === undefined) {',
-    "if (page.ranges.some(([, at], i, all) => at > (i ? all[i - 1][1] + all[i - 1][2] : offsets[0]) + 1)) throw gap('records')\nif (page.gap === undefined) {",
+    NEXT_PAGE,
+    'if (page.gap === undefined) return',
+    `if (page.ranges.some(([, at], i, all) => at > (i ? all[i - 1][1] + all[i - 1][2] : offsets[0]) + 1)) throw gap('records')
+    if (page.gap === undefined) return`,
   ]),
   mutate('pass over a trim of a compacted topic', GAPS, [
     'node/machine/queries/streams/keys.ts',

@@ -1,4 +1,5 @@
 /** Reads whole streams with the SDK, Kafka, Redis and their groups, and compares what arrives with the ledger. */
+import type { StreamGap } from '../../../client/index.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { succeeded } from '../protocols/connections.ts'
 import { idOf } from './ledger.ts'
@@ -7,30 +8,32 @@ import { READABLE } from './simulation.ts'
 import type { Site } from './site.ts'
 import { ORDERS, TABLE, type World } from './world.ts'
 
-/** Reads the stream with the SDK, and enters its messages in the ledger. Resolves with their ids by offset. */
-export async function read(world: World, site: Site, name: string): Promise<Map<number, number>> {
+/** Reads all of a stream or its new messages with the SDK, and enters them in the ledger. Resolves with their offsets. */
+export async function read(world: World, site: Site, name: string, what: 'all' | 'new'): Promise<number[]> {
   const ledger = site.ledgers.get(name)!
-  const where = `${name} of ${site.name}`
-  let found = new Map<number, number>()
+  const [where, start] = [`${name} of ${site.name}`, what === 'all' ? 0 : ledger.readEnd]
+  const found = new Map<number, number>()
+  const onGap = ({ offset, count }: StreamGap) => {
+    for (let at = offset; at < offset + count; at++) {
+      if (!ledger.mayLack(at)) throw new Violation(READABLE, `${where} has a gap at offset ${at}`)
+      ledger.gaps.add(at)
+    }
+  }
   await world.until(READABLE, async () => {
-    const [required, gaps] = [[...ledger.known.keys()].filter((offset) => !ledger.mayLack(offset)), [] as number[]]
-    const onGap = ({ offset, count }: { offset: number; count: number }) =>
-      gaps.push(...Array.from({ length: count }, (_, i) => offset + i))
-    found = new Map()
-    for await (const { offset, body } of site.client.stream(name).read({ follow: false, onGap })) {
+    const required = [...ledger.known].filter(([offset]) => offset >= start && !ledger.mayLack(offset))
+    const options = { from: start > ledger.first ? { offset: start } : ('first' as const), follow: false, onGap }
+    for await (const { offset, body } of site.client.stream(name).read(options)) {
       found.set(offset, idOf(body))
       ledger.see(offset, found.get(offset)!)
+      ledger.readEnd = Math.max(ledger.readEnd, offset + 1)
     }
-    const lost = gaps.filter((offset) => !ledger.mayLack(offset))
-    if (lost.length > 0) throw new Violation(READABLE, `${where} has a gap at the offsets ${lost}`)
-    ledger.gaps = [...Array(ledger.first).keys(), ...gaps]
     // Compaction keeps only the last copy of a message that a reset has repeated.
     const elsewhere = new Set(name === TABLE ? found.values() : [])
-    const missing = required.filter((offset) => !found.has(offset) && !elsewhere.has(ledger.known.get(offset)!))
-    return missing.length > 0 && `${where} lacks the offsets ${missing}`
+    const missing = required.filter(([offset, id]) => !found.has(offset) && !elsewhere.has(id))
+    return missing.length > 0 && `${where} lacks the offsets ${missing.map(([offset]) => offset)}`
   })
   world.counts.read += found.size
-  return found
+  return [...found.keys()]
 }
 
 type RedisEntry = [id: string, fields: [name: string, value: string]]

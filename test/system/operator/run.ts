@@ -99,6 +99,7 @@ async function operate(world: World): Promise<void> {
   // No cache may hide a loss.
   await world.production.restart()
   await audit(world, world.production)
+  if (hasLinks) await checkStreams(world, world.offsite, 'all')
 }
 
 async function auditAll(world: World): Promise<void> {
@@ -106,7 +107,7 @@ async function auditAll(world: World): Promise<void> {
   if (world.offsite === undefined) return
   // The messages that one link brings back are new to the other.
   for (const link of [...world.links, ...world.links]) await link.settle()
-  for (const site of [world.production, world.offsite]) await checkStreams(world, site)
+  for (const site of [world.production, world.offsite]) await checkStreams(world, site, 'new')
 }
 
 export async function runOperatorSeed(seed: number, { print }: RunOptions = {}): Promise<RunResult<Counts>> {

@@ -25,7 +25,7 @@ export async function createAgain(world: World, site: Site): Promise<void> {
 /** Removes the older messages of a stream with Kafka's DeleteRecords. */
 export async function deleteRecords(world: World, site: Site, name = ORDERS): Promise<void> {
   await world.traffic
-  const offsets = [...(await read(world, site, name)).keys()]
+  const offsets = await read(world, site, name, 'all')
   const offset = world.random.pick(offsets.slice(offsets.length >> 1))
   if (offset === undefined) return
   world.note('deletedRecords', `${name} of ${site.name} before ${offset}`)

@@ -1,11 +1,10 @@
 /** The state of one run: what its seed has drawn, the clusters, the stores, the links, and the operator's backups. */
 import type { StreamOptions } from '../../../client/index.ts'
 import type { Random } from '../../support/random.ts'
+import type { DirectoryImage } from '../data-directory.ts'
 import type { NodeGroupSetup } from '../node-group.ts'
 import type { Program } from '../program.ts'
-import type { Copy } from './copies.ts'
 import { Ledger } from './ledger.ts'
-import type { Link } from './link.ts'
 import { Simulation, SUCCEEDS } from './simulation.ts'
 import { Site } from './site.ts'
 import { Stores } from './stores.ts'
@@ -19,6 +18,28 @@ export const TOPIC = 'shop.paid'
 export const TABLE = 'table'
 
 export type Role = 'production' | 'offsite'
+
+export interface Copy {
+  /** A backup file, or the directories of a cold copy. */
+  readonly content: Buffer | readonly DirectoryImage[]
+  readonly ledgers: Map<string, Ledger>
+  /** In simulated time. Infinite if the copy needs no object. */
+  readonly validUntilMs: number
+}
+
+/** A link as the procedures see it. link.ts implements it. */
+export interface OperatedLink {
+  readonly stream: string
+  readonly source: Site
+  readonly destination: Site
+  /** True once a stream of the link was created again, or its source has gone back to a copy. */
+  mayStop: boolean
+  /** While this is true, the link has no runner. */
+  isPaused: boolean
+  crash(): void
+  settle(): Promise<void>
+  reset(isStopped: boolean): Promise<void>
+}
 
 function drawSettings(random: Random) {
   const hasLinks = random.chance(0.45)
@@ -43,7 +64,7 @@ export class World extends Simulation {
   readonly sites = new Set<Site>()
   production!: Site
   offsite!: Site
-  readonly links: Link[] = []
+  readonly links: OperatedLink[] = []
   /** The backups and cold copies of production. */
   copies: Copy[] = []
   /** The messages that a reset has asked a link to copy a second time. */
