@@ -145,6 +145,8 @@ const longest = files(
   'machine/sqs/redelivery.property',
   'proof/upgrade',
   'proof/upgrade-protocols',
+  'proof/upgrade-bucket',
+  'releases/features',
   'system/regressions',
   'proof/outage',
   'proof/failover',
