@@ -108,7 +108,7 @@ export interface BackupProvider {
    * Returns the part of a backup at the cursor `place`, or the first part. Rejects with Forbidden if the user may not
    * take a backup.
    */
-  part(user: User, place: BackupCursor | undefined, wishes: Pick<Query, 'refer' | 'acceptLoss'>): Promise<BackupPart>
+  part(user: User, place: BackupCursor | undefined, options: Pick<Query, 'refer' | 'acceptLoss'>): Promise<BackupPart>
   /**
    * Returns the next page of the exported definitions. `after` is the last queue of the previous page. Throws Forbidden
    * if the user may not export definitions.
