@@ -45,5 +45,5 @@ export function describeReference({ objects, url, validUntil, isChecked }: Bucke
   const isPast = validUntil.getTime() <= Date.now()
   if (!isChecked) return `${what}, which were not checked, and ${isPast ? 'expired' : 'expires'} at ${date}`
   const exception = describeLosses(losses).length > 0 ? ', apart from the messages that it lacks' : ''
-  return `${what}, whose sizes were checked but not their contents, and ${isPast ? 'was' : 'is'} valid until ${date}${exception}`
+  return `${what}, and ${isPast ? 'was' : 'is'} valid until ${date}${exception}. Their sizes were checked, but not their contents`
 }
