@@ -623,7 +623,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'bucket upload not verified',
     rule: 'a node reads an object before it relies on it',
     edits: [
-      { file: 'node/bucket/upload.js', find: 'await verifyObject(options,', replace: 'void (options,' },
+      { file: 'node/bucket/upload.js', find: '() => verifyObject(options,', replace: '() => void (options,' },
       { file: 'node/bucket/evictor.js', find: 'await verifier.verify(segment,', replace: 'void (segment,' },
     ],
     // This seed draws the fault `truncated uploads`.

@@ -9,9 +9,11 @@ import { ADAPTERS, fill, redisAt, testFolder, untilEvicted } from './real-nodes.
 const SETTINGS = { retention: 'forever', segmentBytes: 16_384 } as const
 const PATIENTLY = { timeout: 60_000 }
 
-async function start() {
+async function start(options = {}) {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await TestMesh.start({ ...ADAPTERS, bucket: store.nodeOption(testFolder()) }, 1))
+  const mesh = closeAfterTest(
+    await TestMesh.start({ ...ADAPTERS, ...options, bucket: store.nodeOption(testFolder()) }, 1),
+  )
   const client = await mesh.client('n1')
   await client.stream('s').declare(SETTINGS)
   const offloadAndFail = async () => {
@@ -23,28 +25,31 @@ async function start() {
   return { store, mesh, offloadAndFail, bodies: await fill(client, 14, 3_000) }
 }
 
-it('a Redis claim of entries that the node did not download in advance gets an error, and they stay pending', async () => {
-  const { store, mesh, offloadAndFail } = await start()
-  const redis = redisAt(mesh)
-  await redis.xgroup('CREATE', 's', 'g', '0')
-  await redis.xreadgroup('GROUP', 'g', 'first', 'COUNT', 1, 'STREAMS', 's', '>')
-  const id = (await redis.xpending('s', 'g'))[1] as string
-  await offloadAndFail()
-  // The entry becomes idle, or the consumer's own, only within the transaction.
-  const makeIdle = () => redis.multi().call('XCLAIM', 's', 'g', 'second', 0, id, 'IDLE', 3_600_000, 'JUSTID')
-  for (const transaction of [
-    makeIdle().xreadgroup('GROUP', 'g', 'second', 'STREAMS', 's', '0'),
-    makeIdle().xclaim('s', 'g', 'third', 3_600_000, id),
-    makeIdle().xautoclaim('s', 'g', 'fourth', 3_600_000, 0),
-  ]) {
-    const [error] = (await transaction.exec())![1]!
-    expect(error?.message).toMatch(/^TRYAGAIN the entries are pending for this consumer, but .* from the bucket/)
-  }
-  store.fault = undefined
-  await expect
-    .poll(() => redis.xreadgroup('GROUP', 'g', 'fourth', 'STREAMS', 's', '0'), PATIENTLY)
-    .toEqual([['s', [[id, expect.any(Array)]]]])
-})
+it.each([6, 7])(
+  'a Redis transaction that cannot download the entries it would claim changes nothing, at machine version %i',
+  async (machineVersionMax) => {
+    const { store, mesh, offloadAndFail } = await start({ machineVersionMax })
+    const redis = redisAt(mesh)
+    await redis.xgroup('CREATE', 's', 'g', '0')
+    await redis.xreadgroup('GROUP', 'g', 'first', 'COUNT', 1, 'STREAMS', 's', '>')
+    const id = (await redis.xpending('s', 'g'))[1] as string
+    await offloadAndFail()
+    // The entry becomes idle, or the consumer's own, only within the transaction.
+    const makeIdle = () => redis.multi().call('XCLAIM', 's', 'g', 'second', 0, id, 'IDLE', 3_600_000, 'JUSTID')
+    const transactions = [
+      makeIdle().xreadgroup('GROUP', 'g', 'second', 'STREAMS', 's', '0'),
+      makeIdle().xclaim('s', 'g', 'third', 3_600_000, id),
+      makeIdle().xautoclaim('s', 'g', 'fourth', 3_600_000, 0),
+    ]
+    for (const transaction of transactions)
+      await expect(transaction.exec()).rejects.toThrow(/TRYAGAIN .* from the bucket/)
+    expect(await redis.xpending('s', 'g')).toEqual([1, id, id, [['first', '1']]])
+    store.fault = undefined
+    await expect
+      .poll(() => redis.xreadgroup('GROUP', 'g', 'first', 'STREAMS', 's', '0'), PATIENTLY)
+      .toEqual([['s', [[id, expect.any(Array)]]]])
+  },
+)
 
 it('AMQP consumers begin while the bucket fails, and get their messages when it is back', async () => {
   const { store, mesh, bodies, offloadAndFail } = await start()
