@@ -50,7 +50,7 @@ interface Comparison extends ComparedClaims, BucketIdentity {
   readonly hasLastClaim: boolean
 }
 
-/** How often claims and notices are read and renewed. A copy of the cluster is so noticed long before it may delete. */
+/** How often claims and notices are read and renewed. The cluster must notice a copy long before that may delete. */
 export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
   return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
 }

@@ -42,7 +42,8 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   await catchUp()
   const terms = machine.lastTerms(TERMS_KEPT_MAX)
   const own = claims.filter((claim) => isOwnClaim(claim, terms, machine.bucket.current?.claim))
-  const foreign = claims.filter((claim) => !own.includes(claim))
+  const ownSet = new Set(own)
+  const foreign = claims.filter((claim) => !ownSet.has(claim))
   return { own, foreign, isShared: own.length < claims.length }
 }
 
