@@ -264,6 +264,16 @@ const firstVersions = {
    * read them already. Pending entries whose loss was accepted count as deleted.
    */
   redeliversLoadedEntries: 7,
+  /** The state has a memory alarm, under which nothing adds to the state faster than consumers drain it (ADR 61). */
+  hasMemoryAlarm: 7,
+  /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */
+  checksEveryPath: 7,
+  /** An operator policy that is set from now on only lowers a stream's retention. */
+  capsOnlyLower: 7,
+  /** A subscriber's dead letters count for the creator of its queue, and a user may remove its own (ADR 49). */
+  countsDeadLettersForCreator: 7,
+  /** An update through the SDK keeps a binary key, and a Kafka batch may have more than 65,535 records. */
+  keepsKafkaRecords: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */
