@@ -39,7 +39,9 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   state.walked += typeof regex === 'string' ? limits.policyPatternSizeMax : regex.size + policy.pattern.length
   if (typeof regex === 'string') return invalid(`the pattern cannot be used as a regular expression: ${regex}`)
   const sparesExclusive = forwards && deny(state, session, 'admin') !== undefined
-  const added = compiledPolicyOf({ ...policy, targets, sparesExclusive }, regex)
+  const limitsRetention = 'max-age' in policy.definition || 'max-length-bytes' in policy.definition
+  const onlyLowers = state.rules.capsOnlyLower && policy.operator && limitsRetention
+  const added = compiledPolicyOf({ ...policy, targets, sparesExclusive, ...(onlyLowers && { onlyLowers }) }, regex)
   const previous = state.policies.get(policy)
   // Deployment tools set their policies at each run. An unchanged policy does not restart the expiry of its queues.
   if (JSON.stringify(previous?.stored) === JSON.stringify(added.stored)) return undefined

@@ -5,6 +5,7 @@ import { limits } from '../../../wire/limits.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import type { Policy, PolicyDefinition } from '../../../wire/model/policies/policy.ts'
 import { SLOW_PATTERN, slowName } from '../random/policies.ts'
+import type { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { codeOf, World } from '../support/world.ts'
 
@@ -158,6 +159,37 @@ describe('a policy', () => {
 
   it('needs machine version 6', () => {
     expect(policed(undefined, 5).put('p', '', {})).toBe('Validation')
+  })
+})
+
+describe('an operator policy for streams', () => {
+  const cap = { 'max-length-bytes': 1000, 'max-age': '10s' }
+  function capped(version?: number) {
+    const all = policed(undefined, version)
+    all.client.control({ type: 'declareStream', stream: 's', retention: { bytes: 100, ageMs: 60_000 } })
+    all.put('cap', '', cap, { operator: true })
+    return { ...all, info: () => all.world.machine.streams.info('s')! }
+  }
+
+  it('only lowers the declared retention, or that of the ordinary policy', () => {
+    const { put, info } = capped()
+    expect(info().retention).toEqual({ bytes: 100, ageMs: 10_000 })
+    expect(info().policies!.setBy).toEqual({ ageMs: 'operatorPolicy' })
+    put('more', '', { 'max-length-bytes': 500 })
+    expect(info().retention.bytes).toBe(500)
+    put('more', '', { 'max-length-bytes': 5000 })
+    expect(info().retention.bytes).toBe(1000)
+  })
+
+  it('keeps the retention that it gave before the upgrade, until it is set again', () => {
+    const { world, put, info } = capped(6)
+    const listed = world.machine.queues.policies()
+    ;(world as MirroredWorld).raise(7)
+    put('other', '^none$', { 'max-length': 1 })
+    expect(info().retention.bytes).toBe(1000)
+    put('cap', '', cap, { operator: true })
+    expect(info().retention.bytes).toBe(100)
+    expect(world.machine.queues.policies()).toContainEqual(listed[0])
   })
 })
 

@@ -10,6 +10,8 @@ import type { RetentionLimits } from '../../../wire/model/stream.ts'
 export interface ModelPolicy extends ListedPolicy {
   /** A user who is no admin has set it, and it forwards messages. */
   readonly isByOperator: boolean
+  /** An operator policy with a limit for streams, which was set under machine version 7. */
+  readonly isCap: boolean
 }
 
 interface Policed {
@@ -116,6 +118,12 @@ export function retentionWithPolicies(
     .flatMap((each) => each?.definition['max-age'] ?? [])
     .map((age) => 1000 * Number.parseInt(`${age}`, 10))
   const sizes = both.flatMap((each) => each?.definition['max-length-bytes'] ?? []).map(Number)
+  const [policy, operator] = both
+  if (operator?.isCap) {
+    const { ageMs, bytes } = stream.retention
+    if (ageMs !== undefined && policy?.definition['max-age'] === undefined) ages.push(ageMs)
+    if (bytes !== undefined && policy?.definition['max-length-bytes'] === undefined) sizes.push(bytes)
+  }
   return {
     ...stream.retention,
     ...(ages.length > 0 && { ageMs: Math.min(...ages) }),

@@ -44,6 +44,7 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
     priority,
     amqpOnly,
     isByOperator,
+    isCap: model.machineVersion >= 7 && operator && keys.some((key) => /^max-(age|length-bytes)$/.test(key)),
   }
   if (isDeepStrictEqual(known, added)) return undefined
   return replacePolicies(model, [...others, added])

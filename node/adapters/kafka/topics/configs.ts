@@ -16,6 +16,7 @@ import {
   consistent,
   defaultOf,
   defaultsOf,
+  effectiveConfigsOf,
   listOf,
   settings,
   streamSettingsOf,
@@ -76,7 +77,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
     if (resourceType !== Resource.topic) return {}
     permittedName(context, resourceName, Code.invalidTopic)
     await context.catchUp()
-    const all = describedConfigs(configsOf(await findStream(context, resourceName)), includeSynonyms)
+    const all = describedConfigs(effectiveConfigsOf(await findStream(context, resourceName)), includeSynonyms)
     return { configs: all.filter(isWanted) }
   })
   return { results }
@@ -135,6 +136,7 @@ async function alter(
   await context.catchUp()
   for (;;) {
     const stream = await findStream(context, resourceName)
+    // The change starts from the declared retention, so that the limit of a policy is not stored as the topic's own.
     const changedConfigs = change(configsOf(stream))
     checkSupported(changedConfigs, context.host.publicFacts.version)
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }

@@ -175,6 +175,11 @@ export function configsOf(stream: StreamMetadata): Configs {
   return configs
 }
 
+/** Returns a topic's configs with the retention that is in effect, which a policy may have changed. */
+export function effectiveConfigsOf(stream: StreamMetadata): Configs {
+  return configsOf({ ...stream, retention: stream.effectiveRetention ?? stream.retention })
+}
+
 /** Parses a stream's stored configs. Any client may have stored the string, so an invalid one counts as no configs. */
 export function storedConfigs(text: string): Configs {
   if (text === '') return {}

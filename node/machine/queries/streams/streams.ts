@@ -50,6 +50,7 @@ export function metadataOf(stream: Stream): StreamMetadata {
     origin: stream.origin,
     partitions: partitions.length,
     retention: limitsOf(retention),
+    ...(stream.policies && { effectiveRetention: limitsOf(stream.effectiveRetention) }),
     isCompacted: kind === 'compacted',
     isStore,
     ...(stream.offload && { offload: true }),

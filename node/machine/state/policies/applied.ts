@@ -8,7 +8,8 @@
  * | overflow | the declaration | the policy | | |
  * | dead-letter exchange and key, alternate exchange | the declaration | the declaration | | the declaration |
  *
- * An operator's overrides take precedence over the result (`settingOf` in state.ts).
+ * An operator policy only lowers the retention of a stream. An operator's overrides take precedence over the result
+ * (`settingOf` in state.ts).
  */
 import { limits } from '../../../../wire/limits.ts'
 import {
@@ -37,6 +38,11 @@ const queueLimits = [
   ['expiresMs', 'expires', limits.ttlMsMax],
   ['maxLength', 'max-length', limits.queueMessagesMax],
   ['maxBytes', 'max-length-bytes', limits.queueMessagesMax * limits.smallMessageBytesMax],
+] as const
+
+const streamLimits = [
+  ['ageMs', 'max-age'],
+  ['bytes', 'max-length-bytes'],
 ] as const
 
 export class AppliedPolicies {
@@ -71,17 +77,18 @@ export class AppliedPolicies {
   /** Combines the policies with the declared retention of their stream. */
   ofStream(declared: Retention): Combined<Retention> {
     if (this.#stream?.declared !== declared) {
-      const { 'max-age': age, 'max-length-bytes': bytes } = this.definition
-      // A stream always keeps its newest messages, so a limit of 0 bytes is the same as 1.
-      const changes = {
-        ...(age !== undefined && { ageMs: intervalOf(age)! }),
-        ...(bytes !== undefined && { bytes: Math.max(1, bytes as number) }),
+      const settings = { ...declared }
+      const keys: Record<string, string> = {}
+      for (const [name, key] of streamLimits) {
+        if (this.definition[key] === undefined) continue
+        // A stream always keeps its newest messages, so a limit of 0 bytes is the same as 1.
+        const limit = name === 'bytes' ? Math.max(1, this.definition[key] as number) : intervalOf(this.definition[key])!
+        const isCap = this.operator?.onlyLowers === true && this.policy?.definition[key] === undefined
+        if (isCap && limit >= declared[name]) continue
+        settings[name] = limit
+        keys[name] = key
       }
-      const keys = {
-        ...(age !== undefined && { ageMs: 'max-age' }),
-        ...(bytes !== undefined && { bytes: 'max-length-bytes' }),
-      }
-      this.#stream = { declared, settings: { ...declared, ...changes }, keys }
+      this.#stream = { declared, settings, keys }
     }
     return this.#stream
   }

@@ -19,6 +19,11 @@ export interface StoredPolicy extends ListedPolicy {
    * to read their messages, and could otherwise read them as dead letters.
    */
   readonly sparesExclusive: boolean
+  /**
+   * Set if this is an operator policy whose limits only lower the retention of streams. One that was set before machine
+   * version 7 replaces their retention, so that the upgrade removes no messages.
+   */
+  readonly onlyLowers?: true
 }
 
 export interface CompiledPolicy {
