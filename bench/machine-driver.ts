@@ -2,7 +2,7 @@
 import { type Effect, encodeEntry, encodeNodeCommand, Machine } from '../node/machine/index.ts'
 import { type ControlCommand, encodeControlFrame } from '../wire/frames/control.ts'
 import { PublishFrameBuilder } from '../wire/frames/publish.ts'
-import { encodeSettleFrame, SettleOutcome } from '../wire/frames/settle.ts'
+import { encodeSettleFrame, type SettleItem, SettleOutcome } from '../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../wire/machine-version.ts'
 import type { MessageAttributes } from '../wire/message/attributes.ts'
 
@@ -39,11 +39,15 @@ export class MachineDriver {
   }
 
   /** An entry with one frame of messages. `attributesOf` gets the number of each message since the first one. */
-  publishEntry(topic: string, attributesOf: (message: number) => MessageAttributes | undefined = () => undefined) {
+  publishEntry(
+    topic: string,
+    attributesOf: (message: number) => MessageAttributes | undefined = () => undefined,
+    messages = FRAME_MESSAGES,
+  ) {
     const builder = new PublishFrameBuilder()
-    for (let i = 0; i < FRAME_MESSAGES; i++) builder.add(topic, message, attributesOf(this.#published++))
+    for (let i = 0; i < messages; i++) builder.add(topic, message, attributesOf(this.#published++))
     const stamp = { group: 0, session: this.#session, epoch: this.#epoch, sequence: this.#sequence, seen: 0 }
-    this.#sequence += FRAME_MESSAGES
+    this.#sequence += messages
     return this.#entryOf([builder.finish(stamp)])
   }
 
@@ -64,9 +68,12 @@ export class MachineDriver {
   }
 
   settleEntry(consumer: number, firstDelivery: number, count: number): Uint8Array {
+    return this.settleItemsEntry([{ consumer, firstDelivery, count, outcome: SettleOutcome.accepted, ms: 0 }])
+  }
+
+  settleItemsEntry(items: readonly SettleItem[]): Uint8Array {
     const stamp = { group: 0, session: this.#session, epoch: this.#epoch, tag: ++this.#tag, seen: 0 }
-    const item = { consumer, firstDelivery, count, outcome: SettleOutcome.accepted, ms: 0 }
-    return this.#entryOf([encodeSettleFrame(stamp, [item])])
+    return this.#entryOf([encodeSettleFrame(stamp, items)])
   }
 
   /** An entry that only advances the machine's time. */
