@@ -40,12 +40,17 @@ export class Regex {
   readonly #automata: Automaton[] = []
   /** The bytes that follow a leading `^`. They rule out most names without a run of the automata. */
   readonly #head: ByteSet[] = []
+  #sizeMax = 0
 
-  /** Compiles the expression. Returns why it is invalid, unsupported or too large, if it is. */
-  static compile(source: string): Regex | string {
-    if (source.length > limits.policyPatternSizeMax) return `it has more than ${limits.policyPatternSizeMax} characters`
+  /**
+   * Compiles the expression. Returns why it is invalid, unsupported or too large, if it is. `sizeMax` limits both its
+   * characters and its parts.
+   */
+  static compile(source: string, sizeMax: number = limits.policyPatternSizeMax): Regex | string {
+    if (source.length > sizeMax) return `it has more than ${sizeMax} characters`
     try {
       const regex = new Regex()
+      regex.#sizeMax = sizeMax
       regex.#addAutomaton(parseRegex(source), false)
       regex.#findHead()
       return regex
@@ -105,8 +110,8 @@ export class Regex {
 
   /** Adds the states that match `node` and then continue at the state `next`. Returns the first of them. */
   #compile(node: RegexNode, next: number, isBackward: boolean): number {
-    if (++this.size > limits.policyPatternSizeMax) {
-      throw new RegexError(`it has more than ${limits.policyPatternSizeMax} parts, with its repetitions written out`)
+    if (++this.size > this.#sizeMax) {
+      throw new RegexError(`it has more than ${this.#sizeMax} parts, with its repetitions written out`)
     }
     const before = (after: number, item: RegexNode) => this.#compile(item, after, isBackward)
     switch (node.type) {
