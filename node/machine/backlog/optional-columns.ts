@@ -2,6 +2,7 @@
  * Columns that a list of messages needs only if a message has an explicit order key or metadata. A list allocates them
  * for its first such message, and each column is allocated on its first write.
  */
+import { DeadLetterColumns } from './dead-letter-columns.ts'
 import { isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import type { MessageRange } from './order-key.ts'
 
@@ -19,6 +20,10 @@ export class OptionalColumns {
   #numbers: Float64Array | undefined
   /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
+  /** For the rows that are used here, `#metadata` has only a template. Allocated for the second dead letter. */
+  #deadLetters: DeadLetterColumns | undefined
+  /** The last metadata with dead-letter records that was stored whole. Later dead letters may share it. */
+  #template: MessageMetadata | undefined
 
   constructor(rows: number) {
     this.#rows = rows
@@ -33,12 +38,13 @@ export class OptionalColumns {
   }
 
   metadataAt(row: number): MessageMetadata | undefined {
-    return this.#metadata?.[row]
+    const metadata = this.#metadata?.[row]
+    return this.#deadLetters?.isUsed(row) ? this.#deadLetters.metadataAt(row, metadata!) : metadata
   }
 
   /** Whether the message in this row has the given `orderIndex` and equal metadata, as messages of one range must. */
   isAlike(row: number, orderIndex: number, metadata: MessageMetadata | undefined): boolean {
-    return this.indexAt(row) === orderIndex && isSameMetadata(this.#metadata?.[row], metadata)
+    return this.indexAt(row) === orderIndex && isSameMetadata(this.metadataAt(row), metadata)
   }
 
   /** Writes the order key and metadata of message `i` of the range. */
@@ -54,7 +60,23 @@ export class OptionalColumns {
 
   setMetadata(row: number, metadata: MessageMetadata | undefined): void {
     if (metadata !== undefined) this.#metadata ??= new Array(this.#rows)
-    if (this.#metadata !== undefined) this.#metadata[row] = metadata
+    if (this.#metadata === undefined) return
+    this.#deadLetters?.clear(row)
+    this.#metadata[row] = metadata === undefined || metadata.deaths.length === 0 ? metadata : this.#share(row, metadata)
+  }
+
+  /** Returns the template if the columns can hold all that differs from it, and otherwise `metadata` itself. */
+  #share(row: number, metadata: MessageMetadata): MessageMetadata {
+    const template = this.#template
+    // Each SQS dead letter has an id of its own, so those never share a template.
+    if (template !== undefined && template !== metadata && metadata.source === undefined) {
+      this.#deadLetters ??= new DeadLetterColumns(this.#rows)
+      this.#deadLetters.set(row, metadata)
+      if (isSameMetadata(this.#deadLetters.metadataAt(row, template), metadata)) return template
+      this.#deadLetters.clear(row)
+    }
+    this.#template = metadata
+    return metadata
   }
 
   move(from: number, to: number): void {
@@ -63,6 +85,7 @@ export class OptionalColumns {
       this.#numbers![to] = this.numberAt(from)
     }
     if (this.#metadata !== undefined) this.#metadata[to] = this.#metadata[from]
+    this.#deadLetters?.move(from, to)
   }
 
   /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
@@ -74,6 +97,8 @@ export class OptionalColumns {
       columns.#metadata = this.#metadata.slice(0, kept)
       columns.#metadata.length = rows
     }
+    columns.#deadLetters = this.#deadLetters?.resized(rows, kept)
+    columns.#template = this.#template
     return columns
   }
 }

@@ -1,0 +1,103 @@
+/**
+ * Columns for the parts of a dead letter's metadata that differ from message to message: when it failed, after how many
+ * attempts, where its error is in the log, and its key and size. Dead letters that are otherwise equal share one
+ * metadata object, the *template*. A row takes 64 bytes, where the objects of its metadata would take several hundred.
+ */
+import type { Charge } from '../base/charge.ts'
+import { type DeadLetterRecord, type MessageMetadata, withTimes } from './message-metadata.ts'
+
+/** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
+const [WALL_MS, FIRST_WALL_MS, ERROR_INDEX, ENQUEUED_MS, FLOATS] = [0, 1, 2, 3, 4]
+/** Likewise for `#words`. A count of 0 marks an unused row. */
+const [COUNT, ATTEMPTS, ERROR_POSITION, BYTES, WORDS] = [0, 1, 2, 3, 4]
+
+type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
+
+export class DeadLetterColumns {
+  readonly #floats: Float64Array
+  readonly #words: Uint32Array
+  readonly #keys: (string | undefined)[]
+  readonly #charges: (Charge | undefined)[]
+
+  constructor(rows: number) {
+    this.#floats = new Float64Array(FLOATS * rows)
+    this.#words = new Uint32Array(WORDS * rows)
+    this.#keys = new Array(rows)
+    this.#charges = new Array(rows)
+  }
+
+  isUsed(row: number): boolean {
+    return this.#words[WORDS * row + COUNT] !== 0
+  }
+
+  /** Stores the varying parts of metadata that has at least one dead-letter record. */
+  set(row: number, { deaths, enqueuedMs, bytes, key, charge }: MessageMetadata): void {
+    const { wallMs, firstWallMs = 0, error, count, attempts } = deaths[0]!
+    this.#floats[FLOATS * row + WALL_MS] = wallMs
+    this.#floats[FLOATS * row + FIRST_WALL_MS] = firstWallMs
+    this.#floats[FLOATS * row + ERROR_INDEX] = error?.index ?? 0
+    this.#floats[FLOATS * row + ENQUEUED_MS] = enqueuedMs
+    this.#words[WORDS * row + COUNT] = count
+    this.#words[WORDS * row + ATTEMPTS] = attempts
+    this.#words[WORDS * row + ERROR_POSITION] = error?.position ?? 0
+    this.#words[WORDS * row + BYTES] = bytes
+    this.#keys[row] = key
+    this.#charges[row] = charge
+  }
+
+  clear(row: number): void {
+    this.#words[WORDS * row + COUNT] = 0
+    this.#keys[row] = undefined
+    this.#charges[row] = undefined
+  }
+
+  /** Returns a copy of the template with the values of the row. */
+  metadataAt(row: number, template: MessageMetadata): MessageMetadata {
+    const enqueuedMs = this.#floats[FLOATS * row + ENQUEUED_MS]!
+    const metadata: Writable<MessageMetadata> = withTimes(template, template.ttlMs, template.expiresMs, enqueuedMs)
+    metadata.deaths = template.deaths.with(0, this.#recordAt(row, template.deaths[0]!))
+    metadata.bytes = this.#words[WORDS * row + BYTES]!
+    metadata.key = this.#keys[row]
+    metadata.charge = this.#charges[row]
+    return metadata
+  }
+
+  #recordAt(row: number, template: DeadLetterRecord): DeadLetterRecord {
+    const { queue, reason, isFirst, from, to, origin, owner, pushedAt, child } = template
+    const count = this.#words[WORDS * row + COUNT]!
+    const attempts = this.#words[WORDS * row + ATTEMPTS]!
+    const wallMs = this.#floats[FLOATS * row + WALL_MS]!
+    const index = this.#floats[FLOATS * row + ERROR_INDEX]!
+    // The record is built field by field, since a spread takes several times as long.
+    const record: Writable<DeadLetterRecord> = { queue, reason, attempts, wallMs, count }
+    if (index !== 0) record.error = { index, position: this.#words[WORDS * row + ERROR_POSITION]! }
+    if (count > 1) record.firstWallMs = this.#floats[FLOATS * row + FIRST_WALL_MS]!
+    if (isFirst !== undefined) record.isFirst = isFirst
+    if (from !== undefined) record.from = from
+    if (to !== undefined) record.to = to
+    if (origin !== undefined) record.origin = origin
+    if (owner !== undefined) record.owner = owner
+    if (pushedAt !== undefined) record.pushedAt = pushedAt
+    if (child !== undefined) record.child = child
+    return record
+  }
+
+  move(from: number, to: number): void {
+    this.#floats.copyWithin(FLOATS * to, FLOATS * from, FLOATS * (from + 1))
+    this.#words.copyWithin(WORDS * to, WORDS * from, WORDS * (from + 1))
+    this.#keys[to] = this.#keys[from]
+    this.#charges[to] = this.#charges[from]
+  }
+
+  /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
+  resized(rows: number, kept: number): DeadLetterColumns {
+    const columns = new DeadLetterColumns(rows)
+    columns.#floats.set(this.#floats.subarray(0, FLOATS * kept))
+    columns.#words.set(this.#words.subarray(0, WORDS * kept))
+    for (let row = 0; row < kept; row++) {
+      columns.#keys[row] = this.#keys[row]
+      columns.#charges[row] = this.#charges[row]
+    }
+    return columns
+  }
+}
