@@ -194,6 +194,7 @@ export interface Query {
     | 'consumers'
     | 'backup'
     | 'users'
+    | 'usage'
     | 'hashPassword'
     | 'scramVerifiers'
     | 'digestToken'
@@ -209,7 +210,8 @@ export interface Query {
   /**
    * What the query is about: a queue (as for `peek`), an exchange (`exchange`), a topic (`route`), a destination
    * (`isRouted`), or a stream (as for `readStream`). Optional for `queuePage` and `virtualHosts`, and for
-   * `consumerGroups`, where it is a stream. For `closeConnection` it is the number of a session.
+   * `consumerGroups`, where it is a stream. For `closeConnection` it is the number of a session. For `usage` it is a
+   * user, by default that of the session.
    */
   readonly name?: string
   /**
