@@ -21,11 +21,12 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
 import { readChildResults } from '../message/flow-reads.ts'
+import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import { finalReport, reportOf } from '../message/job-report.ts'
 import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
 import type { RetrySettings } from '../message/settlement.ts'
 import { requeued, type Settlement } from '../message/settlement.ts'
-import { type LeaseHolder, LeaseRenewal } from './lease-renewal.ts'
+import { type LeaseHolder, LeaseRenewal, type OpenDelivery } from './lease-renewal.ts'
 import type { Settle, SettleSender } from './settle-sender.ts'
 
 export interface ConsumerSettings extends LeaseSettings {
@@ -65,7 +66,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   /** The number that the cluster gave this consumer; undefined while the consumer does not exist there. */
   #incarnation: number | undefined
   #queue = ''
-  readonly #open = new SequenceMap<Delivery>()
+  readonly #open = new SequenceMap<OpenDelivery>()
   readonly #buffer = new Deque<Delivery>()
   #dispatched = 0
   #lastDelivery = 0
@@ -185,7 +186,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return mergeRanges([...rangesOf(numbers), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
-  openDeliveries(): Iterable<Delivery> {
+  openDeliveries(): Iterable<OpenDelivery> {
     return this.#open.values()
   }
 
@@ -213,6 +214,14 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       return delivery
     }
     return undefined
+  }
+
+  forward(delivery: Delivery): ForwardedDelivery {
+    const forwarded = new ForwardedDelivery(delivery.row, this)
+    // The lease of a received message may have been lost before its caller resumed.
+    if (delivery.isOpen) this.#open.replace(delivery.number, forwarded)
+    else forwarded.lose(timedOut())
+    return forwarded
   }
 
   /** Accepts the deliveries of a frame. Duplicates are dropped, since nodes may resend deliveries (trap 34). */
@@ -259,21 +268,21 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.cancelled(error)
   }
 
-  settle(delivery: Delivery, settlement: Settlement): Promise<void> {
+  settle(delivery: OpenDelivery, settlement: Settlement): Promise<void> {
     const settle = this.#settleOf(delivery, settlement)
     this.#release(delivery)
     const settled = this.#settles.settle(settle)
-    this.#settles.trace(delivery, settlement.outcome, settled)
+    if (delivery instanceof Delivery) this.#settles.trace(delivery, settlement.outcome, settled)
     this.#afterSettle()
     return settled
   }
 
   /** Settles a message without a promise, for callers that do not wait for the confirmation. */
-  settleQuietly(delivery: Delivery, settlement: Settlement): void {
+  settleQuietly(delivery: OpenDelivery, settlement: Settlement): void {
     delivery.markSettled()
     this.#release(delivery)
     this.#settles.add(this.#settleOf(delivery, settlement))
-    this.#settles.trace(delivery, settlement.outcome, undefined)
+    if (delivery instanceof Delivery) this.#settles.trace(delivery, settlement.outcome, undefined)
     this.#afterSettle()
   }
 
@@ -281,11 +290,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return settles === this.#settles
   }
 
-  ackOf({ number }: Delivery): DeliveryAck {
+  ackOf({ number }: OpenDelivery): DeliveryAck {
     return { consumer: this.#incarnation!, delivery: number }
   }
 
-  settled(delivery: Delivery): void {
+  settled(delivery: OpenDelivery): void {
     this.#release(delivery)
     this.#afterSettle()
   }
@@ -485,18 +494,18 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return { consumer: this.#incarnation!, delivery: number, outcome: SettleOutcome.reported, ms: 0, report }
   }
 
-  #finalReport(delivery: Delivery, settlement: Settlement): JobReport | undefined {
+  #finalReport(delivery: OpenDelivery, settlement: Settlement): JobReport | undefined {
     if (delivery.row.keepsResults !== true) return undefined
     return finalReport(delivery.row, settlement, (error) => {
       this.#settles.logger.warn('the result of a job is stored without its value', {
         queue: this.#queue,
-        id: delivery.id,
+        id: `${this.idPrefix}${delivery.row.session}-${delivery.row.sequence}`,
         error,
       })
     })
   }
 
-  #settleOf(delivery: Delivery, settlement: Settlement): Settle {
+  #settleOf(delivery: OpenDelivery, settlement: Settlement): Settle {
     const { number } = delivery
     const { outcome, ms, error } = settlement
     if (delivery.row.keepsResults === true) {
@@ -509,10 +518,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return { consumer: this.#incarnation!, delivery: number, outcome, ms, error }
   }
 
-  #release(delivery: Delivery): void {
+  #release(delivery: OpenDelivery): void {
     if (!this.#open.delete(delivery.number)) return
     if (delivery.dispatchedMs !== undefined) this.#dispatched--
-    delivery.owner?.release(delivery)
+    if (delivery.owner !== undefined) delivery.owner.release(delivery)
   }
 
   #afterSettle(): void {
@@ -520,9 +529,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  #lose(delivery: Delivery, error: MeshError): void {
+  #lose(delivery: OpenDelivery, error: MeshError): void {
     this.#release(delivery)
     delivery.lose(error)
+    // An adapter finds out when it settles the message.
+    if (delivery instanceof ForwardedDelivery) return
     // A lost lease is not reported if the application never saw the message, was already told that the lease had
     // expired, or gave the message up by closing.
     if (delivery.dispatchedMs === undefined || delivery.isExpired || error.code === 'Closed') return

@@ -16,6 +16,7 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
+import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { Delivery, LeaseSettings } from '../message/message.ts'
 import type { SettleSender } from './settle-sender.ts'
 
@@ -39,6 +40,9 @@ const REMAINING_SHARE_MIN = 1 / 4
  */
 const ELAPSED_SHARE_MAX = 1 / 100
 
+/** A delivery that is neither settled nor lost. */
+export type OpenDelivery = Delivery | ForwardedDelivery
+
 /** What lease renewal needs from its consumer. */
 export interface LeaseHolder {
   /** The number that the cluster gave the consumer. Defined whenever there are open deliveries. */
@@ -48,7 +52,7 @@ export interface LeaseHolder {
   /** Whether the cluster accepts reports that a handler has started, by which it decides if a timeout is a failure. */
   readonly reportsStarts: boolean
   /** The deliveries that are neither settled nor lost, in order of number. */
-  openDeliveries(): Iterable<Delivery>
+  openDeliveries(): Iterable<OpenDelivery>
   /** Called when the lease of a dispatched, unsettled delivery has expired by the client's clock. */
   expired(delivery: Delivery): void
   /** Forgets a delivery whose lease has expired. */
@@ -129,7 +133,7 @@ export class LeaseRenewal {
    * Renews the leases of these deliveries. Resolves when the cluster has responded, or when no response can arrive. The
    * response reports lost deliveries as stale.
    */
-  async renew(deliveries: readonly Delivery[], forMs = this.#settings.visibilityTimeoutMs): Promise<void> {
+  async renew(deliveries: readonly OpenDelivery[], forMs = this.#settings.visibilityTimeoutMs): Promise<void> {
     const last = deliveries[deliveries.length - 1]
     if (last === undefined) return
     const nowMs = this.#clock.now()
@@ -142,7 +146,10 @@ export class LeaseRenewal {
       // LeaseLost means only that the last delivery is lost. The cluster has still answered the renewals of the others.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
-    for (const delivery of deliveries) delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)
+    for (const delivery of deliveries) {
+      if (delivery instanceof ForwardedDelivery) continue
+      delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)
+    }
   }
 
   /** Starts the periodic renewal. */
@@ -178,12 +185,16 @@ export class LeaseRenewal {
       ? Math.max(visibilityTimeoutMs, Math.min(2 * sinceMs, LATE_EXTENSION_MS_MAX))
       : visibilityTimeoutMs
     this.#limitBuffering(nowMs)
-    const due: Delivery[] = []
+    const due: OpenDelivery[] = []
     let isEmpty = true
     for (const delivery of this.#holder.openDeliveries()) {
       isEmpty = false
       // Deliveries that have just arrived can wait for the next tick, unless ticks are late.
       if (!isLate && delivery.number > this.#tickMark) break
+      if (delivery instanceof ForwardedDelivery) {
+        due.push(delivery)
+        continue
+      }
       if (this.#isAbandoned(delivery, nowMs)) {
         this.#holder.discard(delivery)
         continue
@@ -220,7 +231,7 @@ export class LeaseRenewal {
   /** Requeues all buffered messages if the oldest has waited for dispatch for longer than a handler may take. */
   #limitBuffering(nowMs: number): void {
     for (const delivery of this.#holder.openDeliveries()) {
-      if (delivery.dispatchedMs !== undefined) continue
+      if (delivery instanceof ForwardedDelivery || delivery.dispatchedMs !== undefined) continue
       if (this.#oldestBuffered?.delivery !== delivery) this.#oldestBuffered = { delivery, sinceMs: nowMs }
       const { extendMaxMs, visibilityTimeoutMs } = this.#settings
       if (nowMs - this.#oldestBuffered.sinceMs < Math.max(extendMaxMs, visibilityTimeoutMs)) return
@@ -238,7 +249,12 @@ export class LeaseRenewal {
     return lease ?? this.#settings
   }
 
-  #renewal(delivery: Delivery, forMs: number, nowMs: number) {
+  #renewal(delivery: OpenDelivery, forMs: number, nowMs: number) {
+    // The lease of a forwarded delivery has the longest possible timeout, so a renewal cannot shorten it.
+    if (delivery instanceof ForwardedDelivery) {
+      const ms = this.#settings.visibilityTimeoutMs
+      return { consumer: this.#holder.incarnation!, delivery: delivery.number, outcome: SettleOutcome.extended, ms }
+    }
     return this.#extension(delivery, Math.max(forMs, this.#settingsOf(delivery).visibilityTimeoutMs), nowMs)
   }
 
@@ -268,7 +284,7 @@ export class LeaseRenewal {
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const delivery of this.#holder.openDeliveries()) {
-      if (delivery.dispatchedMs === undefined || delivery.isExpired) continue
+      if (delivery instanceof ForwardedDelivery || delivery.dispatchedMs === undefined || delivery.isExpired) continue
       if (nowMs - delivery.dispatchedMs < this.#settingsOf(delivery).extendMaxMs) continue
       if (delivery.requestedUntilMs > nowMs) earliestMs = Math.min(earliestMs, delivery.requestedUntilMs)
       else this.#holder.expired(delivery)

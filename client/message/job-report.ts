@@ -3,18 +3,18 @@
  * limits the rate of progress reports.
  */
 import { MeshError } from '../../wire/errors.ts'
-import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
 import { defined } from '../base/options.ts'
 import { encodeChecked } from './encode.ts'
+import type { JobRow } from './forwarded-delivery.ts'
 import type { Settlement } from './settlement.ts'
 
 const nothing = new Uint8Array(0)
 
 /** Builds a job report of this kind, with `given` as its value. Throws MeshError PayloadTooLarge or Validation. */
-export function reportOf({ session, sequence }: IncomingDelivery, kind: ReportKind, given?: unknown): JobReport {
+export function reportOf({ session, sequence }: JobRow, kind: ReportKind, given?: unknown): JobReport {
   // The encoded value is copied, since it may share a buffer with other messages and is kept until it is confirmed.
   const value =
     given === undefined ? nothing : new Uint8Array(encodeChecked(given, undefined, undefined, limits.resultBytesMax))
@@ -27,7 +27,7 @@ export function reportOf({ session, sequence }: IncomingDelivery, kind: ReportKi
  * gets the reason.
  */
 export function finalReport(
-  row: IncomingDelivery,
+  row: JobRow,
   { outcome, result, error, errorName, errorStack }: Settlement,
   onOmitted: (cause: unknown) => void,
 ): JobReport | undefined {

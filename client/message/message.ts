@@ -11,6 +11,7 @@ import { childError } from '../../wire/model/flows/flow.ts'
 import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { defined, delay, isOptions } from '../base/options.ts'
+import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
 import { checkSchema, type StandardSchema, validateBody } from './schema.ts'
@@ -217,6 +218,8 @@ export interface DeliveryHolder {
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, settlement: Settlement): void
+  /** Replaces a dispatched delivery with a small record, through which an adapter settles it. */
+  forward(delivery: Delivery): ForwardedDelivery
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
   /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
@@ -314,7 +317,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     this.#idPrefix = holder.idPrefix
   }
 
-  /** Releases the bytes of a message that an adapter has forwarded. It can still be settled. */
+  /** Releases the bytes of a message that an adapter has forwarded. */
   releaseBytes(): void {
     this.row = { ...this.row, message: nothing }
     this.forgetBytes()

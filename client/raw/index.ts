@@ -3,6 +3,7 @@
  */
 
 export type { ReceivedMessage } from '../consume/sqs-receives.ts'
+export type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 export { accepted, type Settlement } from '../message/settlement.ts'
 export type { BatchAck } from '../publish/pending-batch.ts'
 export type { Packed, PositionAck } from '../publish/pending-items.ts'

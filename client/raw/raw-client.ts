@@ -14,6 +14,7 @@ import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
 import type { ReceivedMessage, SqsReceiveOptions } from '../consume/sqs-receives.ts'
+import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { Delivery } from '../message/message.ts'
 import type { BatchAck } from '../publish/pending-batch.ts'
 import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
@@ -125,7 +126,12 @@ export class RawClient {
   async receive(queue: string): Promise<RawDelivery | undefined> {
     const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
     const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
-    return message === undefined ? undefined : new RawDelivery(message as Delivery)
+    if (message === undefined) return undefined
+    const delivery = message as Delivery
+    const raw = new RawDelivery(delivery)
+    // The receive refers to its result until the delivery is settled.
+    delivery.releaseBytes()
+    return raw
   }
 
   /**
@@ -151,13 +157,13 @@ export class RawClient {
    * Acknowledges deliveries and sends messages atomically. If the cluster rejects the transaction, the deliveries stay
    * open. Throws a TypeError or LeaseLost if one of them is not open.
    */
-  async transaction(acks: readonly RawDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
+  async transaction(acks: readonly ForwardedDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
     if (acks.length === 0 && messages.length === 0) return { ids: [] }
     return await this.#session.publisher.transact(enlist(acks, messages), undefined, undefined)
   }
 }
 
-function enlist(deliveries: readonly RawDelivery[], messages: readonly Packed[]): TransactionContent {
+function enlist(deliveries: readonly ForwardedDelivery[], messages: readonly Packed[]): TransactionContent {
   const rows: DeliveryAck[] = []
   const decided = (rejection: MeshError | undefined) => {
     for (const delivery of deliveries.slice(0, rows.length)) delivery.decided(rejection)

@@ -1,23 +1,27 @@
-/** A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. */
+/**
+ * A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. An adapter that
+ * has sent the message to its client keeps only `forwarded`, so that the rest can be collected.
+ */
 import type { DeadLetterNotice, IncomingDelivery } from '../../wire/frames/deliver.ts'
-import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { Delivery } from '../message/message.ts'
-import type { Settlement } from '../message/settlement.ts'
 
 export class RawDelivery {
-  readonly #delivery: Delivery
+  /** All fields of the delivery, as the node sent them. */
+  readonly row: IncomingDelivery
+  /** Settles the delivery. */
+  readonly forwarded: ForwardedDelivery
+  readonly #idPrefix: string
 
+  /** Takes over a delivery that was just dispatched, which must not be used any more. */
   constructor(delivery: Delivery) {
-    this.#delivery = delivery
+    this.row = delivery.row
+    this.forwarded = delivery.holder.forward(delivery)
+    this.#idPrefix = delivery.holder.idPrefix
   }
 
   get id(): string {
-    return this.#delivery.id
-  }
-
-  /** All fields of the delivery, as the node sent them. */
-  get row(): IncomingDelivery {
-    return this.#delivery.row
+    return `${this.#idPrefix}${this.row.session}-${this.row.sequence}`
   }
 
   /** The topic of the message, or its routing key if it was published to an exchange. */
@@ -43,40 +47,5 @@ export class RawDelivery {
   /** The encoded message, for `decodeMessage` of wire/message/message.ts. */
   get message(): Uint8Array {
     return this.row.message
-  }
-
-  /**
-   * Frees the message's bytes once the adapter has sent them to its client, so that they do not stay in memory until
-   * that client settles the message.
-   */
-  passedOn(): void {
-    this.#delivery.releaseBytes()
-  }
-
-  /** False once the message is settled, or is back in its queue. */
-  get isOpen(): boolean {
-    return this.#delivery.isOpen
-  }
-
-  /**
-   * Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued.
-   */
-  settle(settlement: Settlement): Promise<void> {
-    return this.#delivery.end(settlement)
-  }
-
-  /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
-  end(settlement: Settlement): void {
-    if (this.isOpen) this.#delivery.holder.settleQuietly(this.#delivery, settlement)
-  }
-
-  /** Makes the delivery part of a transaction. Throws if it is not open. */
-  enlist(): DeliveryAck {
-    return this.#delivery.enlist()
-  }
-
-  /** Reports the result of the transaction: undefined if it was applied, otherwise the error. */
-  decided(rejection: Parameters<Delivery['decided']>[0]): void {
-    this.#delivery.decided(rejection)
   }
 }

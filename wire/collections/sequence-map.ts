@@ -5,6 +5,9 @@
  * garbage collector copies thousands of long-deleted entries, until its next full collection.
  */
 
+/** Most maps, such as those of idle connections, never hold more than a few entries. */
+const SLOTS_AT_FIRST = 4
+/** A map that has outgrown its first slots has at least this many. */
 const SLOTS_MIN = 256
 /** An empty map shrinks if it has more slots than this. */
 const SLOTS_KEPT_MAX = 4_096
@@ -19,7 +22,7 @@ export class SequenceMap<T extends object> {
   #newest = 0
 
   constructor() {
-    this.#clear(SLOTS_MIN)
+    this.#clear(SLOTS_AT_FIRST)
   }
 
   get size(): number {
@@ -38,6 +41,13 @@ export class SequenceMap<T extends object> {
     this.delete(number)
     if (this.#size >= this.#values.length / 2) this.#grow()
     this.#put(number, value)
+  }
+
+  /** Replaces the value of an entry that exists. */
+  replace(number: number, value: T): void {
+    const at = number & (this.#values.length - 1)
+    if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = value
+    else this.#collisions.set(number, value)
   }
 
   /** Removes the entry with this key. Returns its value, or undefined if there was none. */
@@ -96,7 +106,7 @@ export class SequenceMap<T extends object> {
 
   #grow(): void {
     const all = this.entries()
-    this.#clear(2 * this.#values.length)
+    this.#clear(Math.max(SLOTS_MIN, 2 * this.#values.length))
     for (const [number, value] of all) this.#put(number, value)
   }
 

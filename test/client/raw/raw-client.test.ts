@@ -115,8 +115,8 @@ describe('a consumer', () => {
     await mesh.settled()
     await mesh.advance(30 * HOUR_MS)
     expect(await client.queue('orders').stats()).toMatchObject({ unsettled: 2, redelivered: 0 })
-    await held[0]!.settle(accepted)
-    held[1]!.end(requeued)
+    await held[0]!.forwarded.settle(accepted)
+    held[1]!.forwarded.end(requeued)
     await mesh.settled()
     expect(held.map(({ attempt }) => attempt)).toEqual([1, 1, 2])
   })
@@ -126,7 +126,7 @@ describe('a consumer', () => {
     let count = 0
     const deliver = (delivery: RawDelivery) => {
       count++
-      delivery.end(accepted)
+      delivery.forwarded.end(accepted)
     }
     await direct.consume('orders', { prefetch: 10 }, { deliver, cancelled: () => {} })
     await mesh.settled({ timeoutMs: 20_000 })
@@ -138,29 +138,19 @@ describe('a consumer', () => {
     const { consumer, held } = await consume()
     await send(1, 2, 3)
     await mesh.settled()
-    await held[1]!.settle(accepted)
+    await held[1]!.forwarded.settle(accepted)
     await consumer.close()
     const next = await consume()
     await mesh.settled()
     expect(next.bodies()).toEqual([1, 3])
-    await expect(held[0]!.settle(accepted)).rejects.toMatchObject({ code: 'Closed' })
-  })
-
-  it('frees the bytes of a message that its adapter has forwarded, and can still settle it', async () => {
-    await send(1)
-    const { held } = await consume()
-    await mesh.settled()
-    held[0]!.passedOn()
-    expect([held[0]!.message.length, held[0]!.topic]).toEqual([0, 'orders'])
-    await held[0]!.settle(accepted)
-    expect(await client.queue('orders').stats()).toMatchObject({ ready: 0, unsettled: 0 })
+    await expect(held[0]!.forwarded.settle(accepted)).rejects.toMatchObject({ code: 'Closed' })
   })
 
   it('does not requeue messages that its adapter settled just before the close', async () => {
     await send(1, 2)
     const { consumer, held } = await consume()
     await mesh.settled()
-    held[0]!.end(accepted)
+    held[0]!.forwarded.end(accepted)
     await consumer.close()
     expect(await client.queue('orders').stats()).toMatchObject({ ready: 1, unsettled: 0 })
   })
@@ -173,8 +163,8 @@ describe('a consumer', () => {
     await send(3)
     await mesh.advance(30 * HOUR_MS)
     expect(await client.queue('orders').stats()).toMatchObject({ ready: 1, unsettled: 2 })
-    await held[0]!.settle(accepted)
-    held[1]!.end(requeued)
+    await held[0]!.forwarded.settle(accepted)
+    held[1]!.forwarded.end(requeued)
     const next = await consume()
     await mesh.settled()
     expect(next.bodies()).toEqual([2, 3])
@@ -202,7 +192,7 @@ it('receives one message at a time, and keeps it until it is settled', async () 
   const first = await direct.receive('orders')
   expect(bodyOf(first!)).toBe(1)
   await mesh.advance(30 * HOUR_MS)
-  first!.end(requeued)
+  first!.forwarded.end(requeued)
   expect(bodyOf((await direct.receive('orders'))!)).toBe(1)
 })
 
@@ -211,11 +201,19 @@ it('applies a transaction atomically, and leaves the deliveries of a rejected on
   await send(1, 2)
   await mesh.settled()
   const to = (destination: string) => ({ destination, bytes: encodeMessage('paid', undefined), attributes: undefined })
-  await expect(direct.transaction(held, [to(queueDestination('none'))])).rejects.toMatchObject({ code: 'NotFound' })
-  await direct.transaction(held, [to(orders)])
+  await expect(
+    direct.transaction(
+      held.map(({ forwarded }) => forwarded),
+      [to(queueDestination('none'))],
+    ),
+  ).rejects.toMatchObject({ code: 'NotFound' })
+  await direct.transaction(
+    held.map(({ forwarded }) => forwarded),
+    [to(orders)],
+  )
   await mesh.settled()
   expect(bodies()).toEqual([1, 2, 'paid'])
   expect(await client.queue('orders').stats()).toMatchObject({ ready: 0, unsettled: 1 })
-  await expect(direct.transaction([held[2]!, held[0]!], [])).rejects.toThrow('was settled before')
-  await held[2]!.settle(accepted)
+  await expect(direct.transaction([held[2]!.forwarded, held[0]!.forwarded], [])).rejects.toThrow('was settled before')
+  await held[2]!.forwarded.settle(accepted)
 })

@@ -17,6 +17,8 @@ export class AckTimeouts<Delivery extends object> {
    */
   #nextMs = Number.POSITIVE_INFINITY
   #cancelTimer = () => {}
+  /** The deliveries of one millisecond share their deadline, to save memory. */
+  #latest: Deadline | undefined
 
   /** `open` returns the deliveries that the client has not settled. */
   constructor(clock: Clock, open: () => Iterable<Delivery>, exceeded: (timeoutMs: number) => void) {
@@ -27,8 +29,9 @@ export class AckTimeouts<Delivery extends object> {
 
   /** Starts the timeout of a delivery. */
   begin(delivery: Delivery, timeoutMs: number): void {
-    const atMs = this.#clock.now() + timeoutMs
-    this.#deadlines.set(delivery, { atMs, timeoutMs })
+    const atMs = Math.ceil(this.#clock.now() + timeoutMs)
+    if (this.#latest?.atMs !== atMs || this.#latest.timeoutMs !== timeoutMs) this.#latest = { atMs, timeoutMs }
+    this.#deadlines.set(delivery, this.#latest)
     if (atMs < this.#nextMs) this.#scheduleCheck(atMs)
   }
 

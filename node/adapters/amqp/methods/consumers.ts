@@ -2,6 +2,7 @@
 
 import {
   accepted,
+  type ForwardedDelivery,
   type RawClient,
   type RawConsumer,
   type RawDelivery,
@@ -35,7 +36,7 @@ import { Unacknowledged } from './unacknowledged.ts'
 export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
 
 /** A delivery from a queue or from a stream. */
-export type OpenDelivery = RawDelivery | StreamDelivery
+export type OpenDelivery = ForwardedDelivery | StreamDelivery
 
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
@@ -294,22 +295,21 @@ export class Consumers {
 
   #passOn(method: Method, delivery: RawDelivery, withCount: boolean): void {
     this.#context.send(method, deliveredContent(this.#context.host, delivery, withCount))
-    delivery.passedOn()
   }
 
   /** Assigns the delivery tag, and tracks or acknowledges the delivery. */
   #take(
-    delivery: RawDelivery,
+    { forwarded, attempt }: RawDelivery,
     noAck: boolean,
     ackTimeoutMs: number,
   ): { readonly deliveryTag: number; readonly redelivered: boolean } {
     const deliveryTag = ++this.#lastTag
-    if (!noAck) this.#track(deliveryTag, delivery, ackTimeoutMs)
-    else if (!this.#context.isCongested) delivery.end(accepted)
+    if (!noAck) this.#track(deliveryTag, forwarded, ackTimeoutMs)
+    else if (!this.#context.isCongested) forwarded.end(accepted)
     // In no-ack mode, a slow client's delivery is acknowledged only once its socket drains. So the prefetch stays full,
     // and the cluster sends no more until then.
-    else this.#context.onDrain(() => delivery.end(accepted))
-    return { deliveryTag, redelivered: delivery.attempt > 1 }
+    else this.#context.onDrain(() => forwarded.end(accepted))
+    return { deliveryTag, redelivered: attempt > 1 }
   }
 
   #track(deliveryTag: number, delivery: OpenDelivery, ackTimeoutMs: number): void {

@@ -3,7 +3,7 @@
  * mode, a message is confirmed when a majority has stored it.
  */
 
-import type { Packed, RawClient, RawDelivery } from '../../../../client/raw/index.ts'
+import type { ForwardedDelivery, Packed, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
@@ -134,7 +134,7 @@ export class Publisher {
    * Stores the messages and acknowledges the deliveries atomically. Then returns the unroutable mandatory messages to
    * the client.
    */
-  async sendAll(publications: readonly Publication[], acknowledged: readonly RawDelivery[]): Promise<void> {
+  async sendAll(publications: readonly Publication[], acknowledged: readonly ForwardedDelivery[]): Promise<void> {
     const mandatory = publications.filter(({ method }) => method.mandatory)
     const unroutable = await this.#unroutable(mandatory)
     const commit = (withHeaders: (exchange: string) => boolean) => {

@@ -1,0 +1,96 @@
+/**
+ * What stays in memory of a delivery that an adapter has passed on to its own client: just enough to settle it. One AMQP
+ * consumer may hold 100,000 of these, so the class has four fields, and no private method, which would add a fifth.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
+import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import type { Settlement } from './settlement.ts'
+
+/** The fields of a delivery that the report of its job needs. */
+export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
+
+/** What a forwarded delivery needs from the consumer that received it. */
+export interface ForwardedHolder {
+  settle(delivery: ForwardedDelivery, settlement: Settlement): Promise<void>
+  settleQuietly(delivery: ForwardedDelivery, settlement: Settlement): void
+  ackOf(delivery: ForwardedDelivery): DeliveryAck
+  settled(delivery: ForwardedDelivery): void
+}
+
+const noJob: JobRow = { session: 0, sequence: 0 }
+
+export class ForwardedDelivery {
+  readonly number: number
+  readonly row: JobRow
+  readonly #holder: ForwardedHolder
+  /** As in `Delivery`. A MeshError says why the lease is lost. */
+  #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
+
+  constructor({ delivery, session, sequence, keepsResults }: IncomingDelivery, holder: ForwardedHolder) {
+    this.number = delivery
+    this.row = keepsResults === true ? { session, sequence, keepsResults } : noJob
+    this.#holder = holder
+  }
+
+  /** The delivery was dispatched. Its lease is renewed without a limit, so the time does not matter. */
+  get dispatchedMs(): number {
+    return 0
+  }
+
+  /** No subscription handles the delivery. */
+  get owner(): undefined {
+    return undefined
+  }
+
+  /** False once the message is settled, or is back in its queue. */
+  get isOpen(): boolean {
+    return this.#state === 'open'
+  }
+
+  /**
+   * Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued.
+   */
+  async settle(settlement: Settlement): Promise<void> {
+    checkOpen(this.number, this.#state)
+    this.#state = 'settled'
+    await this.#holder.settle(this, settlement)
+  }
+
+  /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
+  end(settlement: Settlement): void {
+    if (this.isOpen) this.#holder.settleQuietly(this, settlement)
+  }
+
+  /** Makes the delivery part of a transaction. Throws if it is not open. */
+  enlist(): DeliveryAck {
+    checkOpen(this.number, this.#state)
+    this.#state = 'enlisted'
+    return this.#holder.ackOf(this)
+  }
+
+  /** Reports the result of the transaction: undefined if it was applied, otherwise the error. */
+  decided(rejection: MeshError | undefined): void {
+    if (this.#state !== 'enlisted') return
+    this.#state = rejection === undefined ? 'settled' : 'open'
+    if (rejection === undefined) this.#holder.settled(this)
+  }
+
+  markSettled(): void {
+    this.#state = 'settled'
+  }
+
+  lose(error: MeshError): void {
+    if (this.#state === 'open' || this.#state === 'enlisted') this.#state = error
+  }
+
+  removed(): void {
+    this.lose(new MeshError('LeaseLost', 'the message was removed from its queue', { outcome: 'not-applied' }))
+  }
+}
+
+function checkOpen(number: number, state: 'open' | 'enlisted' | 'settled' | MeshError): void {
+  if (state === 'settled') throw new TypeError(`delivery ${number} was settled before`)
+  if (state === 'enlisted') throw new TypeError(`delivery ${number} is part of a transaction`)
+  if (state !== 'open') throw state
+}
