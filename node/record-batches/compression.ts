@@ -73,7 +73,31 @@ export function snappyBlocksOf(bytes: Buffer): Buffer[] {
 function fromSnappy(bytes: Buffer): Buffer {
   const blocks = snappyBlocksOf(bytes)
   if (blocks.reduce((sum, block) => sum + new ByteReader(block).uvarint(), 0) > INFLATED_BYTES_MAX) throw tooLarge()
+  // The library would pad such a block with zeros, or cut it.
+  if (!blocks.every(hasStatedLength)) throw new Error('a snappy block does not have the length that it states')
   return Buffer.concat(blocks.map((block) => uncompress(block)))
+}
+
+/** Adds up the lengths of a snappy block's elements. The low two bits of an element's tag byte give its type. */
+function hasStatedLength(block: Buffer): boolean {
+  const from = new ByteReader(block)
+  const stated = from.uvarint()
+  let [at, length] = [from.at, 0]
+  while (at < block.length) {
+    const [type, high] = [block[at]! & 3, block[at++]! >> 2]
+    if (type === 0) {
+      // A long literal has its length in the next one to four bytes.
+      const lengthBytes = Math.max(0, high - 59)
+      const literalBytes = 1 + (lengthBytes === 0 ? high : block.readUIntLE(at, lengthBytes))
+      length += literalBytes
+      at += lengthBytes + literalBytes
+    } else {
+      // A copy has an offset of one, two or four bytes.
+      length += type === 1 ? 4 + (high & 7) : 1 + high
+      at += 1 << (type - 1)
+    }
+  }
+  return at === block.length && length === stated
 }
 
 interface Lz4Frame {

@@ -19,7 +19,7 @@ export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | und
   try {
     if (codec === Codec.gzip) return fromOneGzipMember(bytes)
     if (codec === Codec.zstd && !isOneZstdFrame(bytes)) return undefined
-    if (codec === Codec.snappy && !isExactSnappy(bytes)) return undefined
+    if (codec === Codec.snappy && !isPlainSnappy(bytes)) return undefined
     if (codec === Codec.lz4 && !isPlainLz4(bytes)) return undefined
     return decompress(codec, bytes)
   } catch {
@@ -54,31 +54,9 @@ function isPlainLz4(bytes: Buffer): boolean {
   return end === bytes.length && hasIndependentBlocks && !hasEmptyBlock
 }
 
-/** The node's library pads or cuts a block that does not have its stated length. Other libraries reject it. */
-function isExactSnappy(bytes: Buffer): boolean {
+/** Some libraries reject other versions of Java's framing, and empty blocks. */
+function isPlainSnappy(bytes: Buffer): boolean {
   const blocks = snappyBlocksOf(bytes)
   if (blocks[0] !== bytes && bytes.readBigUInt64BE(SNAPPY_FRAMING.length) !== SNAPPY_VERSIONS) return false
-  return blocks.every(hasStatedLength)
-}
-
-/** Adds up the lengths of a snappy block's elements. The low two bits of an element's tag byte give its type. */
-function hasStatedLength(block: Buffer): boolean {
-  const from = new ByteReader(block)
-  const stated = from.uvarint()
-  let [at, length] = [from.at, 0]
-  while (at < block.length) {
-    const [type, high] = [block[at]! & 3, block[at++]! >> 2]
-    if (type === 0) {
-      // A long literal has its length in the next one to four bytes.
-      const lengthBytes = Math.max(0, high - 59)
-      const literalBytes = 1 + (lengthBytes === 0 ? high : block.readUIntLE(at, lengthBytes))
-      length += literalBytes
-      at += lengthBytes + literalBytes
-    } else {
-      // A copy has an offset of one, two or four bytes.
-      length += type === 1 ? 4 + (high & 7) : 1 + high
-      at += 1 << (type - 1)
-    }
-  }
-  return at === block.length && length === stated && stated > 0
+  return blocks.every((block) => new ByteReader(block).uvarint() > 0)
 }
