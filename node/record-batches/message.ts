@@ -13,7 +13,7 @@ import { limits } from '../../wire/limits.ts'
 import { FIXED_BYTES, HAS_APPEND_TIME } from '../../wire/message/kafka-properties.ts'
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../wire/message/layout.ts'
 import { encodeProperties, type MessageProperties } from '../../wire/message/message.ts'
-import { binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
+import { binaryAt, binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
 import { ByteReader, ByteWriter, DecodeError } from './bytes.ts'
 import { type ProducedRecord, readField, writeField } from './format.ts'
 
@@ -77,6 +77,16 @@ export function messageKeyOf(key: Buffer): string {
   return textOf(key) ?? HASH_PREFIX + createHash('sha256').update(key).digest('base64url')
 }
 
+/**
+ * Returns the message key of the record that Kafka's consumers get for this message. It differs from `key` if another
+ * protocol has written a key that looks like a hash: for Kafka that is a text, and not the bytes that have this hash.
+ */
+export function recordKeyOf(key: string, message: Uint8Array): string {
+  if (isUsableAsKey(key)) return key
+  const flags = isKafkaMessage(message) ? (binaryAt(message, PROPERTIES_AT + NAME_END)?.[0] ?? 0) : 0
+  return flags & HAS_KEY_BYTES ? key : messageKeyOf(Buffer.from(key))
+}
+
 /** Whether the message begins like those that `writeMessage` writes. */
 export function isKafkaMessage(message: Uint8Array): boolean {
   if ((message[0]! & HAS_PROPERTIES) === 0) return false
@@ -90,8 +100,11 @@ export function isKafkaMessage(message: Uint8Array): boolean {
 function textOf(key: Buffer): string | undefined {
   if (key.length === 0 || key.length > limits.nameBytesMax) return undefined
   const text = key.toString()
-  const isExact = !text.includes('\ufffd') && !text.includes('\0')
-  return isExact && !text.startsWith(HASH_PREFIX) ? text : undefined
+  return isUsableAsKey(text) ? text : undefined
+}
+
+function isUsableAsKey(text: string): boolean {
+  return !text.includes('\ufffd') && !text.includes('\0') && !text.startsWith(HASH_PREFIX)
 }
 
 function writeFixed(out: ByteWriter, flags: number, timestampMs: number): void {

@@ -2,7 +2,7 @@
 import { bodyOffsetOf } from '../../../wire/message/raw-message.ts'
 import { Tag } from '../../../wire/values/tokens.ts'
 import type { CleaningView } from '../../machine/index.ts'
-import { isKafkaMessage, messageKeyOf } from '../../record-batches/message.ts'
+import { isKafkaMessage, messageKeyOf, recordKeyOf } from '../../record-batches/message.ts'
 import { decodeBatch } from '../../record-batches/stored-batch.ts'
 import type { StoredRange } from '../record.ts'
 
@@ -14,6 +14,8 @@ export interface KeyedMessage {
 }
 
 /**
+ * Two messages have the same key only if Kafka's consumers get the same key for them.
+ *
  * A message of another protocol that has no key uses its topic, unless it is older than the stream's compaction. A null
  * value deletes its key only in the Kafka topic that it was produced to, and not in other streams that are bound to it.
  */
@@ -24,7 +26,10 @@ export function keyOfMessage(
   message: Uint8Array,
 ): KeyedMessage {
   const isOwnRecord = topic === view.stream.name && isKafkaMessage(message)
-  if (key !== undefined) return { offset, key, isTombstone: isOwnRecord && message[bodyOffsetOf(message)] === Tag.nil }
+  if (key !== undefined) {
+    const isTombstone = isOwnRecord && message[bodyOffsetOf(message)] === Tag.nil
+    return { offset, key: recordKeyOf(key, message), isTombstone }
+  }
   return { offset, key: isOwnRecord || offset < view.cleaning.compactedFrom ? undefined : topic, isTombstone: false }
 }
 

@@ -49,7 +49,8 @@ export class CompactedReads {
     for (const [, first, count] of page.ranges) {
       for (let offset = first; offset < Math.min(end, first + count); offset++) {
         const stored = page.messages[row++]!
-        const { key = '', isTombstone } = keyOfMessage(view, offset, stored, stored.message)
+        const { key: replacedKey = '', isTombstone } = keyOfMessage(view, offset, stored, stored.message)
+        const key = stored.key ?? replacedKey
         if (window !== undefined && (isTombstone || window.replaced.has(offset - window.first))) continue
         if (cursor.key === undefined ? !key.startsWith(cursor.prefix ?? '') : key !== cursor.key) continue
         messages.push(isTombstone && !cursor.keepsTombstones ? { ...stored, message: NO_BYTES } : stored)
