@@ -7,6 +7,7 @@ import type { Query } from '../../wire/frames/session.ts'
 import {
   endsOf,
   keepsLatestOnly,
+  type OffsetRange,
   OLDEST_OFFSET,
   STREAMS_VERSION,
   type StreamCursor,
@@ -33,6 +34,11 @@ export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'en
   readonly resolved: readonly number[]
 }
 
+export interface ReaderPage extends StreamPage {
+  /** The ranges of a compacted stream in which the reader misses deletions or messages. What is left of them follows. */
+  readonly incomplete?: readonly OffsetRange[]
+}
+
 export class PageSource {
   readonly #name: string
   readonly #session: Session
@@ -45,6 +51,8 @@ export class PageSource {
    */
   readonly #keyEnds: number[] = []
   #isOffloaded = false
+  /** Replaces these fields of the opening, once the reader has accepted that it misses deletions. */
+  #accepted: Pick<Opening, 'snapshotAt' | 'deletionsFrom'> = {}
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
     this.#name = name
@@ -95,7 +103,42 @@ export class PageSource {
     }
   }
 
-  async page(opening: Opening, offsets: readonly number[]): Promise<StreamPage> {
+  async page(opening: Opening, offsets: readonly number[]): Promise<ReaderPage> {
+    try {
+      return await this.#page({ ...opening, ...this.#accepted }, offsets)
+    } catch (error) {
+      const mayPass = this.#read.onGap !== undefined && error instanceof MeshError && error.code === 'OffsetGone'
+      const page = mayPass ? await this.#passDeletions({ ...opening, ...this.#accepted }, offsets) : undefined
+      if (page === undefined) throw error
+      return page
+    }
+  }
+
+  /**
+   * A node refuses a read of a compacted stream or a store that would miss deletions. This finds the ranges in
+   * question, and lets the next reads pass them. Returns undefined if there are none.
+   */
+  async #passDeletions(opening: Opening, offsets: readonly number[]): Promise<ReaderPage | undefined> {
+    const info = (await this.#query('stream', { consistent: true, countWaitMs: 0 })) as StreamInfo
+    if (info.identity !== opening.identity || !keepsLatestOnly(info)) return undefined
+    const rangesBelow = (ends: readonly number[]) =>
+      offsets.flatMap((offset, number): OffsetRange[] => {
+        const from = Math.max(offset, opening.snapshotAt?.[number] ?? 0, opening.deletionsFrom?.[number] ?? 0)
+        return offset > 0 && from < ends[number]! ? [[number, offset, ends[number]! - offset]] : []
+      })
+    const deletionsFrom = info.partitions.map(({ first }, number) => Math.max(first, info.completeFrom?.[number] ?? 0))
+    let incomplete = info.isCompacted ? rangesBelow(deletionsFrom) : []
+    if (incomplete.length > 0) this.#accepted = { ...this.#accepted, deletionsFrom }
+    else {
+      // A store does not tell which deletions it has forgotten. So the reader continues with the current values.
+      const snapshotAt = info.partitions.map((each) => endsOf(each).stable)
+      incomplete = rangesBelow(snapshotAt)
+      this.#accepted = { ...this.#accepted, snapshotAt }
+    }
+    return incomplete.length > 0 ? { offsets, ranges: [], isAtEnd: false, incomplete } : undefined
+  }
+
+  async #page(opening: Opening, offsets: readonly number[]): Promise<StreamPage> {
     const keyEnds = this.#keyEnds
     while (keyEnds.length > 0 && keyEnds.at(-1)! < offsets[0]!) keyEnds.pop()
     for (;;) {

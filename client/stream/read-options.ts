@@ -19,7 +19,10 @@ export type ReadFrom =
   | { readonly offset: number | readonly number[] }
   | { readonly time: Date | number }
 
-/** Messages that a reader has missed, because they were removed before it reached them. */
+/**
+ * Messages that a reader has missed, because they were removed before it reached them. In a compacted topic or a store,
+ * the range may have lost only some tombstones. The reader then still gets the values that are left in it.
+ */
 export interface StreamGap {
   /** The partition of the messages. */
   readonly partition: number

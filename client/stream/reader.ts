@@ -1,12 +1,12 @@
 /** Reads a stream page by page. The next page is fetched while the program handles the current one. */
 import { MeshError } from '../../wire/errors.ts'
-import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
+import type { OffsetRange } from '../../wire/model/stream.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { Session } from '../session.ts'
-import { type Opening, PageSource } from './page-source.ts'
+import { type Opening, PageSource, type ReaderPage } from './page-source.ts'
 import { formatPosition } from './position.ts'
 import type { ReadSettings } from './read-options.ts'
 import { messagesOf, offsetsAfter, type StreamMessage } from './stream-message.ts'
@@ -41,7 +41,7 @@ export class Reader<T> implements StreamReader<T> {
    * The prefetch of the next page of messages. Undefined before the first page is loaded. Resolves with undefined when
    * the reader has reached its end.
    */
-  #ahead: Promise<StreamPage | undefined> | undefined
+  #ahead: Promise<ReaderPage | undefined> | undefined
   /** The pending load of a page, which concurrent calls of `next` share. */
   #filling: Promise<void> | undefined
   #messages: readonly StreamMessage<unknown>[] = []
@@ -109,6 +109,7 @@ export class Reader<T> implements StreamReader<T> {
     if (page === undefined) return this.#end()
     const { gap } = page
     if (gap !== undefined) await this.#pass(gap)
+    for (const range of page.incomplete ?? []) await this.#pass(range)
     const offsets = offsetsAfter(gap === undefined ? page : { offsets: page.offsets, ranges: [gap] })
     const isAtEnd = page.isAtEnd !== false && opening.ends?.every((end, partition) => offsets[partition]! >= end)
     this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))

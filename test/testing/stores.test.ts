@@ -258,6 +258,10 @@ describe('a watcher', () => {
     await churn('k', TOMBSTONES_EXTRA)
     for (const key of ['b', 'c']) await store.set(key, 1)
     await expect(stream.read({ from: { after } }).next()).rejects.toMatchObject({ code: 'OffsetGone' })
+    const seen: unknown[] = []
+    const onGap = (gap: unknown) => seen.push(gap)
+    for await (const { key } of stream.read({ from: { after }, follow: false, onGap })) seen.push(key)
+    expect(seen).toMatchObject([{ partition: 0, offset: 1 }, 'b', 'c'])
     expect(await take(store.watch(), 2)).toEqual([
       ['b', 1],
       ['c', 1],

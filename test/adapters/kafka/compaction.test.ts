@@ -239,3 +239,37 @@ it('The dashboard reads across the gaps of a cleaned topic in both directions', 
     expect(messages.map(({ key, offset }) => `${key}${offset}`)).toEqual(['d1002', 'b500', 'a0'])
   }
 })
+
+it("The SDK's form of a binary key is another key for Kafka, so it replaces only the records with that text", async () => {
+  const { kafka, sdk, topic, untilOffsets } = await setUp(PROMPT)
+  const binary = '\0\0\0*'
+  await kafka.produce(topic, [{ key: binary, value: 'binary' }])
+  const { key } = (await sdk.stream(topic).read({ follow: false }).next()).value!
+  expect(key).toMatch(/^sha256:/)
+  await kafka.produce(topic, [{ key, value: 'old text' }])
+  await sdk.stream(topic).append(topic, 'text', { key })
+  await expect.poll(async () => (await kafka.readAll(topic)).length, { timeout: 120_000 }).toBe(2)
+  expect(await kafka.readAll(topic)).toMatchObject([
+    { key: binary, value: 'binary' },
+    { key, value: 'text' },
+  ])
+  await kafka.produce(topic, [{ key: binary, value: 'in a stored batch' }], GZIP)
+  await untilOffsets([2, 3])
+})
+
+it('A reader with onGap goes on after expired tombstones and deleted records, and gets all that is left', async () => {
+  const { kafka, sdk, topic, write, untilOffsets, alter } = await setUp({ ...PROMPT, 'delete.retention.ms': '0' })
+  const read = async (offset: number) => {
+    const seen: unknown[] = []
+    const onGap = (gap: unknown) => seen.push(gap)
+    for await (const { key } of sdk.stream(topic).read({ from: { offset }, follow: false, onGap })) seen.push(key)
+    return seen
+  }
+  await write('abcAdef')
+  await untilOffsets([1, 2, 4, 5, 6])
+  expect(await read(1)).toEqual([{ partition: 0, offset: 1, count: 3 }, ...'bcdef'])
+  expect(await read(4)).toEqual([...'def'])
+  await alter({ 'cleanup.policy': 'compact,delete' })
+  await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset: 6 }] }] })
+  expect(await read(4)).toEqual([{ partition: 0, offset: 4, count: 2 }, 'f'])
+})
