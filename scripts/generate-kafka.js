@@ -25,7 +25,7 @@ const OFFER = {
   Heartbeat: [0, 4],
   LeaveGroup: [0, 5],
   SyncGroup: [0, 5],
-  DescribeGroups: [0, 5],
+  DescribeGroups: [0, 6],
   ListGroups: [0, 5],
   SaslHandshake: [0, 1],
   ApiVersions: [0, 4],

@@ -196,3 +196,15 @@ it('A classic member gets its partitions from the cluster, and leads again when 
   await a.heartbeat({ memberEpoch: -1 })
   expect((await rejoin()).slice(0, 2)).toEqual([Code.rebalanceInProgress, old.memberId])
 })
+
+it('DescribeGroups finds neither an unknown group nor one of this protocol, and says so from version 6 on', async () => {
+  await a.join([name])
+  const describe = async (version: number) =>
+    (await client.call('DescribeGroups', { groups: [name, `${name}.unknown`] }, version)).groups
+  const dead = { errorCode: Code.none, groupState: 'Dead' }
+  expect(await describe(5)).toMatchObject([dead, dead])
+  expect(await describe(6)).toMatchObject([
+    { errorCode: Code.groupIdNotFound, errorMessage: 'the group is not a classic group' },
+    { errorCode: Code.groupIdNotFound, errorMessage: 'there is no such group' },
+  ])
+})

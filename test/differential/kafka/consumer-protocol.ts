@@ -76,7 +76,10 @@ export const consumerProtocolCases: Readonly<Record<string, (scene: Scene) => Pr
     const seen: unknown[] = [await stable(4, a), await b.join([topic])]
     await poll('the revocation', async () => [await a.heartbeat()].flat(2).length === 2)
     seen.push(await b.heartbeat(), await describe(a), await stable(4, a, b), await listed(scene), await remove())
-    seen.push((await side.call('DescribeGroups', { groups: [groupId] })).groups)
+    for (const version of [5, 6]) {
+      const { groups } = await side.call('DescribeGroups', { groups: [groupId] }, version)
+      seen.push(groups.map(({ errorMessage, ...group }) => group))
+    }
     await side.call('CreatePartitions', { topics: [{ name: topic, count: 6, assignments: null }], timeoutMs: 60_000 })
     seen.push(await stable(6, a, b))
     await a.heartbeat({ memberEpoch: -1 })

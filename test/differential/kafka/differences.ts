@@ -64,7 +64,10 @@ export const differences: readonly Difference[] = [
       // After some refused commits, Kafka has a group that DescribeGroups does not show.
       if (step.api === 'OffsetDelete' && found?.state === 'Dead') return meshmq === Code.groupIdNotFound
       if (found?.state !== 'Empty' || found.protocolType !== '') return false
-      if (step.api === 'DescribeGroups') return isDeepStrictEqual(meshmq, { ...found, state: 'Dead' })
+      if (step.api === 'DescribeGroups') {
+        const errorCode = step.version >= 6 ? Code.groupIdNotFound : Code.none
+        return isDeepStrictEqual(meshmq, { ...found, errorCode, state: 'Dead' })
+      }
       if (step.api === 'OffsetDelete') return meshmq === Code.groupIdNotFound
       const noGroup = step.api === 'OffsetCommit' && step.version >= 9 ? Code.groupIdNotFound : Code.illegalGeneration
       const asForNoGroup = JSON.stringify(kafka).replaceAll(`:${Code.unknownMemberId}`, `:${noGroup}`)

@@ -547,7 +547,7 @@ export const apis = {
   DescribeGroups: {
     key: 15,
     from: 0,
-    to: 5,
+    to: 6,
     flexibleFrom: 5,
     request: [
       { name: 'groups', isArray: true, type: 'string' },
@@ -560,6 +560,7 @@ export const apis = {
         isArray: true,
         type: [
           { name: 'errorCode', type: 'int16' },
+          { name: 'errorMessage', from: 6, nullableFrom: 6, initial: null, type: 'string' },
           { name: 'groupId', type: 'string' },
           { name: 'groupState', type: 'string' },
           { name: 'protocolType', type: 'string' },

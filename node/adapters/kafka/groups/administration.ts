@@ -22,6 +22,8 @@ const stateNames: Readonly<Record<KafkaGroupState, string>> = {
 }
 /** The epoch with which Kafka describes a static member that has left temporarily. */
 const AWAY_EPOCH = -2
+/** Earlier versions of DescribeGroups describe an unknown group as dead, without an error (KIP-1043). */
+const NOT_FOUND_FROM_VERSION = 6
 
 /**
  * Clients query every broker, and not all of them remove duplicates. So a node lists only the groups that are coordinated
@@ -47,8 +49,10 @@ export const describeGroups: Handler<'DescribeGroups'> = async (request, context
     const group = groupNameOf(groupId) === undefined ? undefined : await currentGroup(context, groupId)
     const authorizedOperations = request.includeAuthorizedOperations ? operationsOn(context, groupId) : undefined
     // As in Kafka, this request knows only classic groups.
-    const isUnknown = group === undefined || group.assignment !== undefined
-    return { ...(isUnknown ? { groupState: 'Dead' } : descriptionOf(group)), authorizedOperations }
+    if (group !== undefined && group.assignment === undefined) return { ...descriptionOf(group), authorizedOperations }
+    if (context.version < NOT_FOUND_FROM_VERSION) return { groupState: 'Dead', authorizedOperations }
+    const errorMessage = group === undefined ? 'there is no such group' : 'the group is not a classic group'
+    return { groupState: 'Dead', errorCode: Code.groupIdNotFound, errorMessage }
   }
   const described = [...new Set(request.groups)].map(async (groupId) => {
     return { groupId, ...(await attempt(() => describe(groupId), groupErrors)) }
