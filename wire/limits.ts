@@ -25,8 +25,13 @@ export const limits = {
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
   /** Messages in one publish frame. The number of a message must fit into 20 bits of its position. */
   frameMessagesMax: 8192,
-  /** Messages in one Kafka batch or Redis pipeline. Compacted log entries store the number of a message in 16 bits. */
+  /**
+   * Messages in one Redis pipeline or stored Kafka batch, and in any Kafka batch before machine version 7. Segments
+   * store the count of a stored batch in 16 bits.
+   */
   batchMessagesMax: 65_535,
+  /** Records in one Kafka batch. No batch of 1 MiB, the clients' default, has more before its compression. */
+  batchRecordsMax: 131_072,
   /** Frames in one log entry. The number of a frame must fit into 12 bits of a position. */
   entryFramesMax: 4096,
   /** Distinct topics in one publish frame. */

@@ -90,10 +90,13 @@ export const publishHeader = {
     publishHeader.isExtended(view, at) ? view.getUint32(at + LOG_HEADER_BYTES, true) : inlineBitsOf(view, at),
   /**
    * The most messages that a frame with this header may have. The header of a transaction allows as many as that of a
-   * Kafka batch, so `readPublishFrame` checks the transaction's lower limit.
+   * pipeline, so `readPublishFrame` checks the transaction's lower limit.
    */
-  countMax: (view: DataView, at: number): number =>
-    publishHeader.isAtomic(view, at) ? limits.batchMessagesMax : limits.frameMessagesMax,
+  countMax: (view: DataView, at: number): number => {
+    if (!publishHeader.isAtomic(view, at)) return limits.frameMessagesMax
+    const hasRecords = logHeader.kind(view, at) === FrameKind.batch && !publishHeader.isStoredBatch(view, at)
+    return hasRecords ? limits.batchRecordsMax : limits.batchMessagesMax
+  },
 } as const
 
 function inlineBitsOf(view: DataView, at: number): number {

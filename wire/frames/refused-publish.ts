@@ -72,7 +72,7 @@ export function readRefusedPublishFrame(
   const code = codes.get(view.getUint8(at + LOG_HEADER_BYTES))
   const tableBytes = logHeader.tableBytes(view, at)
   const isTransaction = tableBytes === ATOMIC_BIT && !isFirstVersion
-  const countMax = isTransaction && hasBatches ? limits.batchMessagesMax : limits.frameMessagesMax
+  const countMax = isTransaction && hasBatches ? limits.batchRecordsMax : limits.frameMessagesMax
   if (code === undefined || count === 0 || count > countMax) return undefined
   return tableBytes === 0 || isTransaction ? { count, code, isTransaction } : undefined
 }

@@ -8,6 +8,7 @@ import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
 import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
+import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn } from '../../../wire/message/attributes.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
@@ -159,7 +160,8 @@ function processFrame(
   apply: (from: number) => number,
 ): void {
   const first = logHeader.sequence(view, at)
-  if (count === undefined || !isSequence(first) || !isSequence(first + count - 1)) {
+  const countMax = context.state.rules.hasHigherKafkaLimits ? limits.batchRecordsMax : limits.batchMessagesMax
+  if (count === undefined || count > countMax || !isSequence(first) || !isSequence(first + count - 1)) {
     rejectFrame(context, to, first, 'a publish frame that does not decode')
     return
   }

@@ -272,8 +272,8 @@ const firstVersions = {
   capsOnlyLower: 7,
   /** A subscriber's dead letters count for the creator of its queue, and a user may remove its own (ADR 49). */
   countsDeadLettersForCreator: 7,
-  /** An update through the SDK keeps a binary key, and a Kafka batch may have more than 65,535 records. */
-  keepsKafkaRecords: 7,
+  /** A Kafka batch may have more records, and the regular expression of a subscription more characters. */
+  hasHigherKafkaLimits: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

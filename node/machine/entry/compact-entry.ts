@@ -1,7 +1,8 @@
 /**
  * Compacts an entry by removing the messages that are no longer referenced, so that one long-lived message does not
  * keep its neighbours on disk. A removed message leaves no body, topic or attribute behind. The remaining messages keep
- * their numbers and sequences. entry-reader.ts describes and reads the layout. A stored batch stays whole.
+ * their numbers and sequences. entry-reader.ts describes and reads the layout. A stored batch stays whole, and
+ * so does a Kafka batch while it has a needed message whose number does not fit into that layout.
  *
  * A compacted entry must never be applied: its commands are missing, and it is not part of the log.
  */
@@ -43,7 +44,7 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
       continue
     }
     const messages = numbersIn(ranges).filter((message) => frame.rowOf(message) !== undefined)
-    if (messages.length === frame.numbersEnd) {
+    if (messages.length === frame.numbersEnd || (messages.at(-1) ?? 0) >= 256 ** NUMBER_BYTES) {
       frames.push(withNumbers(bytes, [number]))
     } else if (messages.length > 0) {
       frames.push(withNumbers(copyOf(frame, view, messages), [...messages, number]))

@@ -1,7 +1,13 @@
 import { gzipSync } from 'node:zlib'
 import { compressFrameSync } from 'lz4-napi'
 import { describe, expect, it } from 'vitest'
-import { batchOf, encodeRequest, sealed, type TestRecord } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
+import {
+  batchOf,
+  encodeRequest,
+  GZIP,
+  sealed,
+  type TestRecord,
+} from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { newName, useCluster, wireClientOf } from './cluster.ts'
 import { COMPRESSORS } from './compressors.ts'
@@ -123,10 +129,10 @@ describe('Produce and Fetch', () => {
     const queue = (await mesh().client('n1')).queue(newName())
     await queue.declare()
     await queue.bind(topic)
-    expect((await client.produce(topic, numbered(65_535))).baseOffset).toBe(0)
-    expect((await client.produce(topic, numbered(65_536))).errorCode).toBe(Code.messageTooLarge)
-    expect((await client.readAll(topic, 65_000)).map(({ value }) => value)).toEqual(numbered(535, 65_000))
-    expect((await queue.stats()).ready).toBe(65_535)
+    expect((await client.produce(topic, numbered(131_072), GZIP)).baseOffset).toBe(0)
+    expect((await client.produce(topic, numbered(131_073), GZIP)).errorCode).toBe(Code.messageTooLarge)
+    expect((await client.readAll(topic, 131_000)).map(({ value }) => value)).toEqual(numbered(72, 131_000))
+    expect((await queue.stats()).ready).toBe(131_072)
   })
 
   it('keep the order of requests that are sent together, also without acknowledgements', async () => {

@@ -17,6 +17,7 @@ import {
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { STORED_RECORDS_BYTES_MAX } from '../../../node/adapters/kafka/records/batch-reader.ts'
 import { restoreNode } from '../../../node/index.ts'
+import { BATCH_HEADER_BYTES } from '../../../node/record-batches/format.ts'
 import { decodeBatch } from '../../../node/record-batches/stored-batch.ts'
 import { limits } from '../../../wire/limits.ts'
 import { TestMesh } from '../../integration/mesh.ts'
@@ -205,6 +206,12 @@ describe('a batch is converted to single messages', () => {
     expect(await kafka.fetch(topic, 0)).toMatchObject({ codecs: [0], next: 3 })
   })
 
+  it('if it has more records than a stored batch may have', async () => {
+    const { kafka, topic } = await setUp()
+    expect((await kafka.produce(topic, upTo(limits.batchMessagesMax + 1).map(String), GZIP)).baseOffset).toBe(0)
+    expect(await kafka.fetch(topic, 65_535)).toMatchObject({ codecs: [0], records: [{ value: '65535' }] })
+  })
+
   it('if it inflates beyond the limit for stored batches', async () => {
     const { kafka, topic } = await setUp()
     for (const less of [100, 0]) await kafka.produce(topic, recordsOf(1, STORED_RECORDS_BYTES_MAX - less), GZIP)
@@ -219,18 +226,31 @@ describe('a batch is converted to single messages', () => {
       1,
       (bytes: Buffer) => [gzipSync(bytes), Buffer.of(0), gzipSync(bytes).subarray(-4)],
     ],
-    [
-      'a snappy block with fewer bytes than it states',
-      2,
-      (bytes: Buffer) => snappyLiteral(bytes, bytes.subarray(0, -1)),
-    ],
-    ['a snappy block with more bytes than it states', 2, (bytes: Buffer) => snappyLiteral(bytes, bytes, Buffer.of(7))],
     ['bytes after its LZ4 frame', 3, (bytes: Buffer) => [compressFrameSync(bytes), Buffer.of(0)]],
     ['an empty LZ4 block', 3, (bytes: Buffer) => [compressFrameSync(bytes).subarray(0, -4), EMPTY_LZ4_BLOCK_AND_END]],
   ])('if it has %s, which some consumers cannot read', async (_, codec, partsOf) => {
     const { kafka, topic } = await setUp()
     await kafka.produce(topic, recordsOf(3), { codec, compress: (bytes) => Buffer.concat(partsOf(bytes)) })
     expect(await kafka.fetch(topic, 0)).toMatchObject({ codecs: [0], next: 3 })
+  })
+
+  it.each([
+    ['fewer', (bytes: Buffer) => snappyLiteral(bytes, bytes.subarray(0, -9))],
+    ['more', (bytes: Buffer) => snappyLiteral(bytes, bytes, Buffer.of(7))],
+  ])('or rejected if its snappy block has %s bytes than it states', async (_, partsOf) => {
+    const { kafka, topic } = await setUp()
+    const compress = (bytes: Buffer) => Buffer.concat(partsOf(bytes))
+    const { errorCode } = await kafka.produce(topic, ['v'.repeat(200)], { codec: 2, compress })
+    expect([errorCode, (await kafka.fetch(topic, 0)).codecs]).toEqual([Code.corruptMessage, []])
+  })
+
+  it.each(COMPRESSORS)('or rejected if its %s data ends early, at whichever byte', async (_, codec, compressor) => {
+    const { kafka, topic } = await setUp()
+    const records = ['pay 1500000 to account 42, '.repeat(4)]
+    const size = batchOf(records, { codec, compress: compressor }).length - BATCH_HEADER_BYTES
+    for (let end = 0; end < size; end++)
+      await kafka.produce(topic, records, { codec, compress: (bytes) => compressor(bytes).subarray(0, end) })
+    expect((await kafka.produce(topic, records, { codec, compress: compressor })).baseOffset).toBe(0)
   })
 
   it.each([

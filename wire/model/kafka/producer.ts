@@ -35,3 +35,6 @@ export interface PartitionProducer {
   /** The first offset of the producer's open transaction. */
   readonly openOffset: number | undefined
 }
+
+/** The machine version from which `batchRecordsMax` and `subscriptionRegexSizeMax` hold. */
+export const HIGHER_KAFKA_LIMITS_VERSION = 7

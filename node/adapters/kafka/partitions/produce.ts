@@ -5,7 +5,8 @@
 
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
-import { TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/kafka/producer.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { HIGHER_KAFKA_LIMITS_VERSION, TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/kafka/producer.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
@@ -161,6 +162,10 @@ async function send(
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
   const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')), flags)
+  const hasHigherLimit = context.host.publicFacts.version >= HIGHER_KAFKA_LIMITS_VERSION
+  const recordsMax = hasHigherLimit ? limits.batchRecordsMax : limits.batchMessagesMax
+  if (batch.count > recordsMax)
+    throw new KafkaError(Code.messageTooLarge, `the batch has more than ${recordsMax} records`)
   if (batch.codec === Codec.zstd && version < ZSTD_FROM_VERSION) {
     throw new KafkaError(Code.unsupportedCompressionType, `zstd needs version ${ZSTD_FROM_VERSION} of Produce`)
   }

@@ -46,7 +46,7 @@ const compressionCodes = {
 /** Returns the record count from the batch header, for the metrics. An implausible count is reported as one record. */
 export function recordsIn(bytes: Buffer | null): number {
   const count = bytes !== null && bytes.length >= BATCH_HEADER_BYTES ? bytes.readInt32BE(BATCH_HEADER_BYTES - 4) : 1
-  return count >= 1 && count <= limits.batchMessagesMax ? count : 1
+  return count >= 1 && count <= limits.batchRecordsMax ? count : 1
 }
 
 export class BatchReader {
@@ -89,9 +89,6 @@ export class BatchReader {
     if (id < 0 ? isTransactional : sequence < 0 || epoch < 0 || !Number.isSafeInteger(id)) {
       throw invalid('the batch has no valid producer id, epoch or sequence')
     }
-    if (count > limits.batchMessagesMax) {
-      throw new KafkaError(Code.messageTooLarge, `the batch has more than ${limits.batchMessagesMax} records`)
-    }
     this.codec = attributes & Attribute.codec
     this.count = count
     this.producer = id < 0 ? undefined : { id, epoch, sequence, isTransactional, addsPartition, order }
@@ -105,6 +102,7 @@ export class BatchReader {
    * converted to single messages instead.
    */
   toStored(needsKeys = false): StorableBatch | undefined {
+    if (this.count > limits.batchMessagesMax) return undefined
     const inflated = decompressIfPortable(this.codec, this.#records)
     this.#inflated = inflated
     if (inflated === undefined || inflated.length > STORED_RECORDS_BYTES_MAX) return undefined

@@ -60,6 +60,15 @@ describe('a batch', () => {
     expect([frame.messages.count, frame.messages.keyOf(frame.rowOf(8995)!)]).toEqual([1, '8995'])
   })
 
+  it('keeps a needed message whose number has more than 16 bits when it is compacted', () => {
+    const { world, send } = producerScene({}, new World())
+    send(65_540)
+    for (const number of [65_535, 65_536]) {
+      const entry = compactEntry(world.entries.at(-1)!, [[number, 1]])
+      expect(StoredFrame.find(entry, viewOf(entry), 0)!.rowOf(number)).toBeDefined()
+    }
+  })
+
   it('keeps a fractional timestamp through a restore', () => {
     const { world, frameOf } = producerScene({}, new World())
     for (const wallMs of [0.1, 0.05]) {

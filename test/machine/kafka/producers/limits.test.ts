@@ -34,9 +34,12 @@ function withQueues(count: number) {
   return made
 }
 
-it('A batch has at most 65,535 messages', () => {
-  const { send } = producerScene({}, new World())
-  expect([send(limits.batchMessagesMax), send(1), send(limits.batchMessagesMax + 1)]).toEqual([0, 65_535, 'Protocol'])
+it.each([
+  [6, 65_535],
+  [7, 131_072],
+])('In machine version %i, a batch has at most %i messages', (version, most) => {
+  const { send } = producerScene({}, new World(), version)
+  expect([send(most), send(1), send(most + 1)]).toEqual([0, most, 'Protocol'])
 })
 
 it('10,000 records with keys are too large for 200 queues and stored nowhere, and without keys they fit', () => {
