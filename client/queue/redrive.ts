@@ -162,6 +162,12 @@ async function follow(
   }
 }
 
+const stops = {
+  full: ['QueueFull', 'is full'],
+  deleted: ['NotFound', 'was deleted'],
+  forbidden: ['Forbidden', 'is no longer permitted to the user'],
+} as const
+
 /**
  * Returns the number of moved messages, and throws unless all were moved. `progress` is undefined if the cluster has
  * forgotten the redrive.
@@ -173,10 +179,10 @@ function resultOf(progress: RedriveStats | undefined, moved: number): number {
   }
   if (progress.stoppedBy === undefined) return moved
   const { queue, reason } = progress.stoppedBy
-  const cause = `the queue '${queue}' ${reason === 'full' ? 'is full' : 'was deleted'}`
-  const message = `${cause}: ${moved} messages were moved, and the others stay where they are`
+  const [code, cause] = stops[reason]
+  const message = `the queue '${queue}' ${cause}: ${moved} messages were moved, and the others stay where they are`
   const outcome = moved > 0 ? 'applied' : 'not-applied'
-  throw new MeshError(reason === 'full' ? 'QueueFull' : 'NotFound', message, { outcome, moved })
+  throw new MeshError(code, message, { outcome, moved })
 }
 
 /** Polls the queue's redrives. Returns undefined after a retryable error, since the redrive continues regardless. */

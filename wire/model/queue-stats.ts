@@ -93,5 +93,5 @@ export interface RedriveStats {
   /** True if the redrive or move was cancelled before it had finished. */
   readonly isCancelled?: true
   /** Set if messages stayed behind, because this target queue was full or was deleted. */
-  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' | 'forbidden' }
 }

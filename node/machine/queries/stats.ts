@@ -114,6 +114,7 @@ function redriveStats({
   isDone,
   stoppedAt,
   isTargetDeleted,
+  isForbidden,
   isCancelled,
 }: Redrive): RedriveStats {
   return {
@@ -128,7 +129,9 @@ function redriveStats({
     moved,
     isDone,
     ...(isCancelled && { isCancelled }),
-    ...(stoppedAt !== '' && { stoppedBy: { queue: stoppedAt, reason: isTargetDeleted ? 'deleted' : 'full' } }),
+    ...(stoppedAt !== '' && {
+      stoppedBy: { queue: stoppedAt, reason: isForbidden ? 'forbidden' : isTargetDeleted ? 'deleted' : 'full' },
+    }),
   }
 }
 

@@ -420,6 +420,8 @@ export class Queue {
    * (commands/defaults.ts).
    */
   defaults: ProtocolDefaults | undefined
+  /** The user who set the declared `deadLetter`, and with whose permissions dead letters go there. Empty: none. */
+  deadLetterAuthor = ''
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
   /**
@@ -596,11 +598,18 @@ export class Redrive {
   stoppedAt = ''
   isTargetDeleted = false
   isCancelled = false
+  /** The user who started the transfer, which ends when that user loses a permission for it. Empty: none. */
+  author = ''
+  /** True if the transfer stopped because its author lost a permission for the queue `stoppedAt`. */
+  isForbidden = false
   /** The timer that fires when the next messages may be moved. */
   readonly next: Timer<Due>
 
   constructor(
-    fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'isCancelled' | 'next'>,
+    fields: Omit<
+      Redrive,
+      'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'isCancelled' | 'author' | 'isForbidden' | 'next'
+    >,
   ) {
     this.id = fields.id
     this.queue = fields.queue

@@ -62,6 +62,7 @@ const queueColumns = fieldsOf<Queue>()(
     unsizedBytes: since(5, real, 0),
     unsizedCount: since(5, integer, 0),
     predatesUnorderedReceives: since(6, flag, false),
+    deadLetterAuthor: since(7, text, ''),
   },
   [
     'bindings',
@@ -118,6 +119,8 @@ const redriveColumns = fieldsOf<Redrive>()(
     inOrder: since(5, flag, false),
     isCancelled: since(6, flag, false),
     movesUnread: since(6, flag, false),
+    author: since(7, text, ''),
+    isForbidden: since(7, flag, false),
   },
   [],
 )
