@@ -163,6 +163,11 @@ export class Backlog {
     return this.#waitingBytes
   }
 
+  /** What the messages count toward their payers' quotas. Undefined if none ever counted. */
+  get charges(): BacklogCharges | undefined {
+    return this.#charges
+  }
+
   /** Number of ready messages that must be delivered in isolation. */
   get possiblePoison(): number {
     return this.#possiblePoison.length
