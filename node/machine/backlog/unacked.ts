@@ -107,6 +107,11 @@ export class UnackedDeliveries {
     return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
   }
 
+  /** The log index of the row's message. */
+  indexAt(row: number): number {
+    return this.#indexes[row]!
+  }
+
   attemptAt(row: number): number {
     return this.#attempts[row]!
   }
