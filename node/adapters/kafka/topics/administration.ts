@@ -9,7 +9,16 @@ import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
-import { type Configs, checkSupported, configOf, configsOf, defaultsOf, listOf, streamSettingsOf } from './settings.ts'
+import {
+  type Configs,
+  checkSupported,
+  configOf,
+  configsOf,
+  defaultsOf,
+  effectiveConfigsOf,
+  listOf,
+  streamSettingsOf,
+} from './settings.ts'
 
 const translation: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
@@ -119,7 +128,7 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     const described = {
       numPartitions: partitions,
       replicationFactor: brokers.replicas.length,
-      configs: describedConfigs(configs),
+      configs: describedConfigs(stream?.effectiveRetention ? effectiveConfigsOf(stream) : configs),
     }
     return { ...described, topicId: stream && topicIdOf(context, stream) }
   }
