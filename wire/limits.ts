@@ -98,6 +98,8 @@ export const limits = {
   policiesSizeMax: 2_000_000,
   /** Characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions written out. */
   policyPatternSizeMax: 1_024,
+  /** The same for a Kafka subscription, from machine version 7 on. librdkafka joins all patterns into one expression. */
+  subscriptionRegexSizeMax: 16_384,
   /** Parts of the patterns of all policies in one virtual host. It bounds the work of finding the policies of a name. */
   virtualHostPatternsSizeMax: 8_192,
   /** Characters of a policy's definition as JSON. */

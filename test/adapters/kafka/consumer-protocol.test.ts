@@ -208,3 +208,10 @@ it('DescribeGroups finds neither an unknown group nor one of this protocol, and 
     { errorCode: Code.groupIdNotFound, errorMessage: 'there is no such group' },
   ])
 })
+
+it('Hundreds of patterns that librdkafka has joined are one subscription', async () => {
+  await client.createTopic(`${name}.team-299.paid`)
+  const joined = (count: number) => Array.from({ length: count }, (_, i) => `(^${name}\\.team-${i}\\..*)`).join('|')
+  expect(await a.join([], { subscribedTopicRegex: joined(1_000) })).toBe(Code.invalidRegularExpression)
+  expect(await a.join([], { subscribedTopicRegex: joined(300) })).toEqual([[0]])
+})

@@ -11,6 +11,7 @@ import {
   type SubscriptionView,
   subscribedStreams,
 } from '../../../../wire/model/kafka/group-assignment.ts'
+import { HIGHER_KAFKA_LIMITS_VERSION } from '../../../../wire/model/kafka/producer.ts'
 import { Regex } from '../../../../wire/model/policies/regex.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
@@ -24,7 +25,9 @@ const REGEX_STEPS_MAX = 50_000_000
 const PAUSE_MS_PER_TOPIC = 0.5
 /** A check of up to this many topics is cheap enough for every heartbeat. */
 const TOPICS_WITHOUT_PAUSE = 100
+/** So many steps of matching, or compiled parts of an expression, count as one topic for the pause. */
 const REGEX_STEPS_PER_TOPIC = 1_000
+const REGEX_PARTS_PER_TOPIC = 10
 
 /** The earliest time of the next check of a subscription. Members share subscriptions, and so they share the checks. */
 const nextChecks = new WeakMap<SubscriptionView, number>()
@@ -42,8 +45,11 @@ export async function resolveSubscription(
   { topics, regex }: Omit<ResolvedSubscription, 'matches'>,
   cost = { topics: 0 },
 ): Promise<ResolvedSubscription> {
-  const matches =
-    regex === '' ? [] : await runInTimeSlices(systemClock, matchingStreams(context, wholeNameRegex(regex), cost))
+  if (regex === '') return { topics, regex, matches: [] }
+  const hasHigherLimit = context.host.publicFacts.version >= HIGHER_KAFKA_LIMITS_VERSION
+  const compiled = wholeNameRegex(regex, hasHigherLimit ? limits.subscriptionRegexSizeMax : limits.policyPatternSizeMax)
+  cost.topics += compiled.size / REGEX_PARTS_PER_TOPIC
+  const matches = await runInTimeSlices(systemClock, matchingStreams(context, compiled, cost))
   return { topics, regex, matches }
 }
 
@@ -85,12 +91,13 @@ function pauseChecks(subscription: SubscriptionView, topics: number): void {
 }
 
 /** Compiles an expression that, as in Kafka, must match the whole name. Throws KafkaError if it is invalid. */
-export function wholeNameRegex(given: string): Regex {
-  const source = given.length > limits.policyPatternSizeMax ? given : withoutQuotes(given)
+export function wholeNameRegex(given: string, sizeMax: number = limits.policyPatternSizeMax): Regex {
+  const source = given.length > sizeMax ? given : withoutQuotes(given)
   const flags = source.startsWith('(?i)') ? '(?i)' : ''
   // The expression is first compiled alone, since the added parentheses would make `a)(b` valid.
-  const alone = Regex.compile(source)
-  const regex = typeof alone === 'string' ? alone : Regex.compile(`${flags}^(${source.slice(flags.length)})$`)
+  const alone = Regex.compile(source, sizeMax)
+  const whole = `${flags}^(${source.slice(flags.length)})$`
+  const regex = typeof alone === 'string' ? alone : Regex.compile(whole, sizeMax + whole.length - source.length)
   if (typeof regex !== 'string') return regex
   throw new KafkaError(Code.invalidRegularExpression, `the regular expression is invalid: ${regex}`)
 }

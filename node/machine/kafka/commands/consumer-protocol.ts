@@ -153,16 +153,17 @@ function readHeartbeat(state: State, session: Session, fields: Fields): Heartbea
   if (assignor !== undefined && !ASSIGNORS.some((name) => name === assignor)) {
     return invalid(`the assignors are ${ASSIGNORS.join(' and ')}`)
   }
-  const rejection = subscription === undefined ? undefined : subscriptionRejection(subscription)
+  const rejection = subscription === undefined ? undefined : subscriptionRejection(state, subscription)
   return rejection ?? (fields as unknown as Heartbeat)
 }
 
-function subscriptionRejection(value: Value): Rejection | undefined {
+function subscriptionRejection({ rules }: State, value: Value): Rejection | undefined {
   const { topics, regex, matches } = (value ?? {}) as Fields
   const most = limits.subscribedTopicsPerGroupMax
   if (![topics, matches].every((list) => Array.isArray(list) && list.length <= most && list.every(isShortString))) {
     return invalid(`a subscription has up to ${most} topics, with names of up to ${limits.nameBytesMax} characters`)
   }
-  if (typeof regex === 'string' && regex.length <= limits.policyPatternSizeMax) return undefined
-  return invalid(`the regular expression must be a string of up to ${limits.policyPatternSizeMax} characters`)
+  const sizeMax = rules.hasHigherKafkaLimits ? limits.subscriptionRegexSizeMax : limits.policyPatternSizeMax
+  if (typeof regex === 'string' && regex.length <= sizeMax) return undefined
+  return invalid(`the regular expression must be a string of up to ${sizeMax} characters`)
 }
