@@ -80,6 +80,9 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     get transactionMsMax() {
       return machine.producers.timeoutMsMax()
     },
+    get hasTransactionalIds() {
+      return machine.producers.hasTransactionalIds()
+    },
     kindOf: queues.kindOf,
     exchangeSettings: routing.exchangeSettings,
     mayReachHeaders: routing.mayReachHeaders,

@@ -67,11 +67,10 @@ export class Brokers {
 
   /**
    * Returns a predicate that tells whether the broker for a subject (such as a group id) has this node's address. The
-   * predicate is true for all subjects while this node has not advertised its address.
+   * predicate is true for all subjects while this node has not advertised its address. The subjects are spread over `live`.
    */
-  ownSubjects(): (subject: string) => boolean {
-    const { live, replicas } = this
-    const own = replicas.find(({ node, isLive }) => isLive && node === this.#host.config.id)?.broker
+  ownSubjects(live: readonly Broker[] = this.live): (subject: string) => boolean {
+    const own = this.replicas.find(({ node, isLive }) => isLive && node === this.#host.config.id)?.broker
     return (subject) => own === undefined || own.nodeId === brokerFor(live, subject)?.nodeId
   }
 

@@ -67,6 +67,7 @@ export class KafkaConnection {
   #batches: BatchSender | undefined
   #clientId = ''
   #clientSoftware = ''
+  #clientSoftwareVersion = ''
   /**
    * Resolves when all requests so far have been answered. Each response is chained to it, which keeps them in order.
    */
@@ -221,6 +222,7 @@ export class KafkaConnection {
   ): Promise<Response<ApiName> | undefined> {
     if (name === 'ApiVersions') {
       this.#clientSoftware = (body as Request<'ApiVersions'>).clientSoftwareName ?? ''
+      this.#clientSoftwareVersion = (body as Request<'ApiVersions'>).clientSoftwareVersion ?? ''
       return { apiKeys, ...featuresOf(this.#services.host.publicFacts.version, version) }
     }
     if (name === 'SaslHandshake') return this.#login.handshake(body as Request<'SaslHandshake'>, version)
@@ -239,6 +241,7 @@ export class KafkaConnection {
       version,
       clientId,
       clientSoftware: this.#clientSoftware,
+      clientSoftwareVersion: this.#clientSoftwareVersion,
       isLarge,
       address: this.#address,
       raw,

@@ -22,6 +22,7 @@ export interface RequestContext extends Services {
   readonly clientId: string
   /** The name of the client's library from its ApiVersions request, or empty if it has not sent one. */
   readonly clientSoftware: string
+  readonly clientSoftwareVersion: string
   /**
    * Whether the request is so large that it holds a part of the node's memory budget for large bodies. It must then not
    * wait for other clients, as a JoinGroup would, since it would hold that memory meanwhile.

@@ -46,6 +46,8 @@ export interface PublicFacts {
   readonly keyCount: number
   /** The cluster's limit on the timeout of a Kafka transaction. */
   readonly transactionMsMax: number
+  /** Whether the cluster knows any transactional id of Kafka. */
+  readonly hasTransactionalIds: boolean
   /** Whether a queue or a stream has this name. */
   kindOf(name: string): 'queue' | 'stream' | undefined
   exchangeSettings(name: string): ExchangeSettings | undefined

@@ -7,6 +7,7 @@ import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { mapInSlices } from '../slices.ts'
+import { listedGroups } from '../stand-ins.ts'
 import { topicIdOf, visibleTopics } from '../topics/names.ts'
 import { partitionsByStream } from './assignments.ts'
 import { codeOf, currentGroup, groupErrors, groupNameOf, send } from './commands.ts'
@@ -31,10 +32,10 @@ const NOT_FOUND_FROM_VERSION = 6
  */
 export const listGroups: Handler<'ListGroups'> = ({ statesFilter, typesFilter }, context) =>
   attempt(async () => {
-    const { view, brokers } = context
+    const { view } = context
     await context.catchUp()
     const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)]
-    const coordinates = brokers.ownSubjects()
+    const coordinates = listedGroups(context)
     const groups = view.consumerGroups().flatMap(({ name, protocolType, state, assignment }) => {
       const [groupId, groupState] = [decodeName(name), stateNames[state]]
       const groupType = assignment === undefined ? 'classic' : 'consumer'

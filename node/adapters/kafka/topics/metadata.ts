@@ -8,6 +8,7 @@ import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { mapInSlices } from '../slices.ts'
+import { standInsFor } from '../stand-ins.ts'
 import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
 import { checkVisible, mayProduce, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
@@ -28,7 +29,7 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
     ? visibleTopics(context)
     : await mapInSlices(requested, (each) => findTopic(context, each, findById, create))
   const brokers = await liveBrokers(context)
-  const { replicas } = context.brokers
+  const [{ replicas }, standIns] = [context.brokers, standInsFor(context)]
   const describe = (each: (typeof found)[number]) => {
     if ('errorCode' in each) return each
     const [name, stream] = each
@@ -40,7 +41,7 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   const clusterAuthorizedOperations = request.includeClusterAuthorizedOperations
     ? clusterOperations(context)
     : undefined
-  return { ...clusterOf(context, brokers), brokers, topics, clusterAuthorizedOperations }
+  return { ...clusterOf(context, brokers), brokers: [...brokers, ...standIns], topics, clusterAuthorizedOperations }
 }
 
 export const describeCluster: Handler<'DescribeCluster'> = async (request, context) => {
