@@ -155,6 +155,8 @@ export class Checkpointer {
    */
   #uncompacted: { readonly keepsLog: boolean } | undefined
   #isCompacting = false
+  /** The entries up to this index are not kept for peers that do not respond. */
+  #droppedIndex = 0
   #isStopped = false
   /** How many callers have suspended checkpoints, for an install or a stop (invariant 1). */
   #suspensions = 0
@@ -261,11 +263,17 @@ export class Checkpointer {
     this.#start()
   }
 
-  /** Called when the current checkpoint turns out to be damaged. Starts a new checkpoint as soon as possible. */
+  /** Starts a new checkpoint as soon as possible, even if no entry was applied: for example after damage. */
   renew(): void {
     this.#isDamaged = true
     this.#dueBytes = this.#nextDue()
     this.#start()
+  }
+
+  /** Starts a compaction that drops the log up to `index`, unless a responsive follower or an install needs it. */
+  dropLogThrough(index: LogIndex): void {
+    this.#droppedIndex = index
+    if (this.#durable.mark !== undefined) this.#compact({ keepsLog: false })
   }
 
   /** Makes no checkpoints until the returned function is called. Resolves when nothing is being written any more. */
@@ -475,7 +483,9 @@ export class Checkpointer {
     const byDefault = this.#isShort ? behind : (this.#trailing.startOf(TRAILING_BYTES) ?? behind)
     const wanted = Math.min(behind, byDefault, ...nextIndexes)
     const bytesMax = this.#isShort ? Math.min(TRAILING_BYTES, trailingLogBytesMax) : trailingLogBytesMax
-    const capped = Math.max(wanted, this.#trailing.startOf(bytesMax) ?? behind)
+    const responsive = peers.filter(({ mode }) => mode === 'replicate').map(({ matchIndex }) => matchIndex + 1)
+    const dropped = Math.min(this.#droppedIndex + 1, ...responsive)
+    const capped = Math.max(wanted, dropped, this.#trailing.startOf(bytesMax) ?? behind)
     const pinned = Math.max(pins.logFloor() ?? behind, this.#pinned.startOf(this.#pinnedBytesMax) ?? behind)
     return Math.max(firstIndex, Math.min(behind, capped, pinned))
   }

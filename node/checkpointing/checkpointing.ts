@@ -24,6 +24,7 @@ import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
 import { FetchClient } from './fetch-client.ts'
 import { InstallSource, type InstallSourceOptions } from './install-source.ts'
 import { Installer } from './installer.ts'
+import { LogEraser, type LogEraserOptions } from './log-eraser.ts'
 import { findLost, type LostEntries, otherMembers } from './lost-entries.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
@@ -34,6 +35,8 @@ export interface CheckpointingOptions
       CheckpointerOptions,
       'group' | 'capture' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
     > {
+  /** Without it, nothing is erased from the log early. */
+  readonly erasure?: Pick<LogEraserOptions, 'wal' | 'topics'>
   readonly own: string
   readonly random: () => number
   readonly checkpoints: CheckpointStore
@@ -83,6 +86,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   readonly #checkpointer: Checkpointer
   readonly #installer: Installer
   readonly #repair: BodyRepair
+  readonly #eraser: LogEraser | undefined
   /** Returns the entries that running backups and Redis replies need, which compaction must keep. */
   #pinnedByReaders: () => readonly References[] = () => []
 
@@ -128,6 +132,10 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
         segments.checkpointed()
       },
     })
+    const isPinned = () => this.#pinned().length > 0
+    this.#eraser =
+      options.erasure &&
+      new LogEraser({ ...basics, ...options.erasure, checkpointer: this.#checkpointer, driver, isPinned })
     this.#installer = new Installer({
       ...basics,
       client: this.client,
@@ -193,6 +201,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   /** Called once the node runs. Fetches the bodies that the checkpoint refers to but that are missing on disk. */
   start(): void {
     this.#checkpointer.start()
+    this.#eraser?.start()
     this.#repairMissing().catch(this.#options.onFatal)
   }
 
@@ -259,12 +268,14 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
    * quick.
    */
   async finish(): Promise<void> {
+    this.#eraser?.stop()
     await this.#installer.stop()
     await this.#checkpointer.finish()
   }
 
   /** Starts no more work. Work in progress ends soon. */
   stop(): void {
+    this.#eraser?.stop()
     this.#checkpointer.stop()
     void this.#installer.stop()
     this.#source.stop()
@@ -296,6 +307,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   #restore(mark: SnapshotMark, restored: RestoredState): void {
     this.#options.restore(mark, restored)
     this.#repair.forget(() => true)
+    this.#eraser?.installed()
     this.#options.segments.restored()
     this.#options.segments.checkpointed()
   }

@@ -39,6 +39,7 @@ import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
 import { Backfiller } from '../streams/backfiller.ts'
 import { Cleaner } from '../streams/cleaning/cleaner.ts'
+import { erasedTopics } from '../streams/cleaning/erased-topics.ts'
 import { StreamSegments } from '../streams/segments.ts'
 import { StalledGroups } from '../streams/stalled-groups.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
@@ -290,6 +291,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       checkpoints,
       log,
       compact: (plan) => wal.compact(plan),
+      erasure: { wal, topics: () => erasedTopics(machine.streams) },
       capture: () => this.replica.capture(machine.checkpointInSteps()),
       machine,
       answerBucket: (query) => this.bucket.members.answer(query),

@@ -86,6 +86,8 @@ export interface CompactedLog extends PacedLog {
   readonly logs: Iterable<GroupLog>
   /** The segment that holds the last synced batch. */
   readonly syncedSegment: number
+  /** The segments before this one hold messages that must be erased. 0 if there are none. */
+  readonly erasedEnd: number
   readonly isEnding: boolean
   now(): number
   readonly repeat: SharedLog['repeat']
@@ -106,6 +108,8 @@ export class Compaction {
   #rewritten = 0
   #bytesFreed = 0
   #bytesCopied = 0
+  /** The segments before this one are rewritten even if most of them is needed. */
+  #erasedEnd = 0
   /**
    * Removes unneeded messages from the retained entries of the compacted Raft group, and estimates how much space that
    * frees. Undefined if entries must stay whole.
@@ -126,7 +130,10 @@ export class Compaction {
     await this.#removeUnused(end)
     const cutter = plan.cutter?.(live)
     if (cutter !== undefined) await this.#estimate(target, cutter, end)
-    const isOver = () => this.#log.isEnding || (plan.isSuperseded?.() === true && this.#pace.mayEnd())
+    // Free space comes before an erasure. Otherwise, an erasure lets no entry be copied with its unneeded messages.
+    if (plan.isLowOnSpace !== true) this.#erasedEnd = this.#log.erasedEnd
+    const mayCopy = this.#erasedEnd === 0 || cutter !== undefined
+    const isOver = () => !mayCopy || this.#log.isEnding || (plan.isSuperseded?.() === true && this.#pace.mayEnd())
     const tried = new Set<number>()
     while (!isOver()) {
       const victims = (await this.#sparse(end)).filter((sequence) => !tried.has(sequence)).slice(0, VICTIMS_MAX)
@@ -204,7 +211,7 @@ export class Compaction {
     for (const { sequence, bytes } of catalog.before(end)) {
       const { log, retained } = uses.get(sequence) ?? { log: 0, retained: 0 }
       const needed = retained - (this.#cutting?.estimate.savedIn(sequence) ?? 0)
-      const isSparse = needed < bytes * SPARSE_SHARE || catalog.precedesDamage(sequence)
+      const isSparse = needed < bytes * SPARSE_SHARE || sequence < this.#erasedEnd || catalog.precedesDamage(sequence)
       if (log === 0 && isSparse) shares.set(sequence, needed / bytes)
     }
     const shareOf = (sequence: number): number => shares.get(sequence) as number

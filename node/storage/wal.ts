@@ -85,6 +85,8 @@ export class Wal implements SharedLog {
   /** The segment that holds the last synced batch. */
   #syncedSegment: number
   #compaction: Promise<unknown> = Promise.resolve()
+  /** The segments before this one are to be erased: see `beginErasure`. */
+  #erasedEnd = 0
   #endPause: (() => void) | undefined
   /** A paused compaction resumes early when the log's count of written bytes reaches this value. */
   #pauseEnd = Number.POSITIVE_INFINITY
@@ -229,13 +231,14 @@ export class Wal implements SharedLog {
       this.#throwIfFailed()
       invariant(manifest !== undefined, 'a log that is compacted has a manifest')
       const wal = this
-      const sparesMax = plan.isLowOnSpace === true ? 0 : SPARES_MAX
+      const sparesMax = plan.isLowOnSpace === true || this.isErasing ? 0 : SPARES_MAX
       if (sparesMax === 0) await this.#spares.retire([], 0)
       return new Compaction({
         reader: this.reader,
         catalog: this.#catalog,
         logs: [...this.#members.values()].map(({ log }) => log),
         syncedSegment: this.#syncedSegment,
+        erasedEnd: this.isErasing ? this.#erasedEnd : 0,
         get isEnding() {
           return wal.isEnding
         },
@@ -250,6 +253,28 @@ export class Wal implements SharedLog {
     })
     this.#compaction = compaction.catch((error: unknown) => this.#fail(error))
     return compaction
+  }
+
+  /**
+   * Begins a new segment, and deletes the spares. Later compactions rewrite all earlier segments, however much of them
+   * is needed, and keep none as a spare. Rejects when the log fails or is closed meanwhile.
+   */
+  beginErasure(): Promise<void> {
+    const begun = this.#compaction.then(async () => {
+      this.#throwIfFailed()
+      await this.#spares.retire([], 0)
+      await this.#writer.endSegment()
+      await this.#writeMarker()
+      this.#throwIfFailed()
+      this.#erasedEnd = this.#syncedSegment
+    })
+    this.#compaction = begun.catch((error: unknown) => this.#fail(error))
+    return begun
+  }
+
+  /** Whether a segment from before the last `beginErasure` is left. */
+  get isErasing(): boolean {
+    return this.#catalog.first < this.#erasedEnd
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * Random histories of appends, truncations, checkpoints, compactions and installs on a disk with crashes, torn writes,
+ * Random histories of appends, truncations, checkpoints, compactions, erasures and installs on a disk with crashes, torn writes,
  * corruption and lost files. No append that resolved is lost unless the start reports it, no held entry is wrong, and a
  * second start agrees with the first.
  */
@@ -37,6 +37,7 @@ const use = fc.oneof(
     }),
   },
   { weight: 1, arbitrary: fc.constant({ type: 'pass' as const, ms: 400 }) },
+  { weight: 1, arbitrary: fc.constant({ type: 'erase' as const }) },
   {
     weight: 3,
     arbitrary: fc.record({
@@ -88,6 +89,8 @@ async function perform(run: RaftLike, step: Use): Promise<void> {
       return run.world.pass(step.ms)
     case 'compact':
       return run.checkpointAndCompact(step.share, step.trailing, (index) => index % step.sparseness === 0)
+    case 'erase':
+      return run.erase()
     case 'install':
       return run.install(step.ahead, step.sizes, (index) => index % step.sparseness === 0)
     case 'read':

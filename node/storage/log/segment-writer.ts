@@ -89,6 +89,8 @@ export class SegmentWriter {
    * synced.
    */
   #next: SegmentPreparation | undefined
+  /** Whether the next batch begins a new segment even if it fits into this one. */
+  #endsSegment = false
 
   /** Continues the log at `end`. `file` is the open file of the segment in use, if there is one. */
   constructor(options: SegmentWriterOptions, end: LogEnd, file: File | undefined) {
@@ -120,9 +122,22 @@ export class SegmentWriter {
       const bytes = this.#isFirst ? batchBytes + openingBytes : batchBytes
       return this.#end.offset + bytes <= this.#end.segmentBytes
     }
-    if (this.#end.sequence === 0 || !fits()) await this.#rotate(batchBytes + openingBytes)
+    const endsEarly = this.#endsSegment && !this.#isFirst
+    this.#endsSegment = false
+    // The next segment must not stay sparse then, since its spare would be put back with old records.
+    if (endsEarly) this.#largeBytes = 0
+    if (this.#end.sequence === 0 || endsEarly || !fits()) await this.#rotate(batchBytes + openingBytes)
     invariant(fits(), 'a batch fits into an empty segment')
     return { sequence: this.#end.sequence, seed: this.#seed, offset: this.#end.offset, isFirst: this.#isFirst }
+  }
+
+  /**
+   * Makes the next batch begin a new segment. That segment is filled with zeros first, so that no batch waits for it.
+   */
+  async endSegment(): Promise<void> {
+    this.#next?.allow(Number.POSITIVE_INFINITY)
+    await this.#next?.ready
+    this.#endsSegment = true
   }
 
   get #isFirst(): boolean {

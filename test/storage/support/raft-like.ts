@@ -162,6 +162,12 @@ export class RaftLike {
     this.#compacting = compacting
   }
 
+  /** The following compactions rewrite all present segments. */
+  erase(): void {
+    // A crash or a stop may interrupt it.
+    this.wal.beginErasure().catch(() => {})
+  }
+
   /**
    * Replaces the log by the leader's checkpoint: first come the bodies, then the mark in the store, then the restart of
    * the log.
